@@ -26,6 +26,18 @@ internal sealed class Compaction(RaftState state)
             state.Log.CompactThrough(new EntryId(state.Log.TermAt(through), through));
     }
 
+    /// <summary>Discards entries even if followers need them. Returns false unless a snapshot has them.</summary>
+    public bool Discard(long through)
+    {
+        if (through > (state.Snapshot?.Id.Last.Index ?? 0))
+            return false;
+
+        if (through > state.Log.Base.Index)
+            state.Log.CompactThrough(new EntryId(state.Log.TermAt(through), through));
+
+        return true;
+    }
+
     private long LastIndexToDiscard(long snapshotIndex)
     {
         long through = LimitToSnapshotsInTransfer(snapshotIndex);

@@ -26,6 +26,12 @@ public interface IRaftLog
     ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes);
 
     /// <summary>
+    /// Like <see cref="Slice"/>, but empty if the first entry is damaged on disk and the host is going to compact it.
+    /// A leader then keeps running, and sends the follower a snapshot afterwards.
+    /// </summary>
+    ReadOnlyMemory<LogEntry> SliceIfIntact(long first, int maxCount, long maxBytes) => Slice(first, maxCount, maxBytes);
+
+    /// <summary>
     /// Returns the payload size of an entry, or a slight overestimate. Compaction calls this for thousands of entries
     /// in descending order, so a log on disk should answer from its index.
     /// </summary>

@@ -304,10 +304,18 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
         long end = peer.IsWitness ? witnesses.Limit() : log.Last.Index;
         ReadOnlyMemory<LogEntry> entries = withEntries && peer.Next <= end
-            ? log.Slice(
+            ? log.SliceIfIntact(
                 peer.Next, (int)Math.Min(state.Options.MaxAppendEntries, end - previous),
                 Math.Min(peer.Window.Bytes, state.Options.MaxAppendBytes))
             : default;
+        if (entries.IsEmpty && withEntries && peer.Next <= end)
+        {
+            // The entry is damaged. The reply to the next heartbeat leads to another attempt.
+            peer.BecomeProbe(peer.Next);
+            peer.IsProbeSent = true;
+            return;
+        }
+
         if (peer.IsWitness)
             entries = witnesses.WithoutPayloads(entries.Span);
 

@@ -665,6 +665,19 @@ public sealed class RaftServer
     }
 
     /// <summary>
+    /// Compacts the log up to an index, regardless of <see cref="RaftOptions.KeptEntries"/>, for example because those
+    /// entries are damaged on disk. Followers that lack them get the snapshot.
+    /// </summary>
+    /// <returns>False if the latest snapshot does not reach the index; nothing is changed then.</returns>
+    public bool CompactLog(long through)
+    {
+        Enter();
+        bool isCovered = _compaction.Discard(through);
+        FinishInput();
+        return isCovered;
+    }
+
+    /// <summary>
     /// Reports that the snapshot passed to <see cref="IRaftCallbacks.InstallSnapshot"/> is durable and loaded into the
     /// state machine.
     /// </summary>

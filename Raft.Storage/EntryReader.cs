@@ -39,8 +39,9 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     public LogRecord HeaderOf(long index)
     {
         LogPosition position = entries.PositionAt(index);
-        IDiskFile file = SegmentOf(position, index).File;
-        return Check(file, position, Read(file, position.Offset, LogRecord.HeadSize).Span, index);
+        SegmentFile segment = SegmentOf(position, index);
+        return TryParse(Read(segment, position.Offset, LogRecord.HeadSize).Span, position, index, out LogRecord record)
+            ? record : throw Damaged(segment, position.Offset, $"entry {index} cannot be read there any more");
     }
 
     private SegmentFile SegmentOf(LogPosition position, long index) => segments.Find(position.Segment)
@@ -50,13 +51,14 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     {
         LogPosition start = entries.PositionAt(first);
         SegmentFile segment = SegmentOf(start, first);
-        IDiskFile file = segment.File;
+        ReadOnlyMemory<byte> bytes = Read(segment, start.Offset, WindowSize);
+        if (TryParse(bytes.Span, start, first, out LogRecord record) && record.Size > bytes.Length
+            && record.Size <= Math.Min(segment.File.Length - start.Offset, Array.MaxLength))
+        {
+            bytes = Read(segment, start.Offset, (int)record.Size);
+        }
 
-        ReadOnlyMemory<byte> bytes = Read(file, start.Offset, WindowSize);
-        LogRecord record = Check(file, start, bytes.Span, first);
-        if (record.Size > bytes.Length)
-            bytes = Read(file, start.Offset, checked((int)record.Size));
-
+        // The window ends before a damaged record, so that the entries before it stay readable.
         for (long index = first; entries.Holds(index) && !entries.IsCached(index); index++)
         {
             LogPosition position = entries.PositionAt(index);
@@ -64,34 +66,48 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             if (position.Segment != start.Segment || at + LogRecord.HeadSize > bytes.Length)
                 break;
 
-            record = Check(file, position, bytes.Span[(int)at..], index);
-            if (at + record.Size > bytes.Length)
+            if (!TryParse(bytes.Span[(int)at..], position, index, out record) || at + record.Size > bytes.Length)
                 break;
 
             ReadOnlyMemory<byte> whole = bytes.Slice((int)at, (int)record.Size);
             if (LogRecord.ChecksumIn(whole.Span) != LogRecord.ChecksumOf(whole.Span, segment.Salt))
-                throw new LogDamagedException(file.Path, position.Offset, $"entry {index} fails its checksum.");
+                break;
 
             _window.Add(new LogEntry(record.Id, (EntryType)record.Kind, record.Time, whole[LogRecord.HeadSize..]));
         }
+
+        if (_window.Count == 0)
+            throw Damaged(segment, start.Offset, $"entry {first} cannot be read there any more");
 
         _slice = [.. _window];
         _window.Clear();
     }
 
     /// <summary>Reads into a new array rather than a pooled one, because callers may keep the payloads.</summary>
-    private static ReadOnlyMemory<byte> Read(IDiskFile file, long offset, int size)
+    private ReadOnlyMemory<byte> Read(SegmentFile segment, long offset, int size)
     {
         byte[] bytes = GC.AllocateUninitializedArray<byte>(size);
-        return bytes.AsMemory(0, file.Read(bytes, offset));
+        try
+        {
+            return bytes.AsMemory(0, segment.File.Read(bytes, offset));
+        }
+        catch (IOException exception)
+        {
+            throw Damaged(segment, offset, exception.Message);
+        }
     }
 
-    private LogRecord Check(IDiskFile file, LogPosition position, ReadOnlySpan<byte> bytes, long index) =>
-        bytes.Length >= LogRecord.HeadSize
-        && LogRecord.TryRead(bytes, position, out LogRecord record)
-        && record.IsEntry
-        && record.Id == entries.IdAt(index)
-            ? record
-            : throw new LogDamagedException(file.Path,
-                position.Offset, $"entry {index} cannot be read there any more.");
+    private bool TryParse(ReadOnlySpan<byte> bytes, LogPosition position, long index, out LogRecord record)
+    {
+        record = default;
+        return bytes.Length >= LogRecord.HeadSize && LogRecord.TryRead(bytes, position, out record)
+            && record.IsEntry && record.Id == entries.IdAt(index);
+    }
+
+    /// <summary>Marks the segment for repair, and returns the exception to throw.</summary>
+    private LogDamagedException Damaged(SegmentFile segment, long offset, string what)
+    {
+        segments.ReportDamage(segment, new FileDamage(segment.File.Path, $"at offset {offset}, {what}"));
+        return new LogDamagedException(segment.File.Path, offset, $"{what}.");
+    }
 }

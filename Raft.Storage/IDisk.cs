@@ -80,6 +80,13 @@ public interface IDiskFile : IDisposable
     {
     }
 
+    /// <summary>
+    /// Asks the system to drop a range from its cache, so that the next read comes from the device. Only a hint.
+    /// </summary>
+    void EvictFromCache(long offset, long length)
+    {
+    }
+
     /// <summary>Makes all previous writes and the file's length durable.</summary>
     void Sync();
 }

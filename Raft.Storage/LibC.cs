@@ -11,6 +11,9 @@ internal static partial class LibC
     /// </summary>
     public const uint BeginWriting = 2;
 
+    /// <summary>POSIX_FADV_DONTNEED for <see cref="Advise"/>: drops clean pages from the page cache.</summary>
+    public const int DoNotNeed = 4;
+
     private const int LockExclusively = 2;
     private const int DoNotWait = 4;
     private const int OpenReadOnly = 0;
@@ -20,6 +23,9 @@ internal static partial class LibC
 
     [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
     public static partial int SyncFileRange(SafeFileHandle file, long offset, long length, uint flags);
+
+    [LibraryImport("libc", EntryPoint = "posix_fadvise")]
+    public static partial int Advise(SafeFileHandle file, long offset, long length, int advice);
 
     /// <summary>Creates a hard link. The new name must not exist.</summary>
     [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]

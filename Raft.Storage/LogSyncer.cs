@@ -64,6 +64,9 @@ internal sealed class LogSyncer : IDisposable
 
     public SyncStatistics Statistics { get; } = new();
 
+    /// <summary>False if a test or a simulator runs the syncer.</summary>
+    public bool HasThread => _thread is not null;
+
     /// <summary>Total bytes of records written. Readable from any thread.</summary>
     public long Written => Volatile.Read(ref _writtenBytes);
 

@@ -44,6 +44,23 @@ internal sealed class LogWriter
     /// <summary>Whether any records wait to be written. Readable without the lock.</summary>
     public bool HasPending => !Volatile.Read(ref _filling).IsEmpty;
 
+    /// <summary>The oldest segment that recovery needs. Earlier ones are about to be removed.</summary>
+    public uint FirstSegmentInUse
+    {
+        get
+        {
+            lock (_gate)
+                return _firstLive.Segment;
+        }
+    }
+
+    /// <summary>The used bytes of a segment that is in use and no longer appended to; otherwise 0.</summary>
+    public long BytesOfFull(uint segment)
+    {
+        lock (_gate)
+            return _fullSegments.FirstOrDefault(full => full.Segment == segment).Bytes;
+    }
+
     public LogPosition Append(in LogEntry entry)
     {
         lock (_gate)
@@ -97,6 +114,32 @@ internal sealed class LogWriter
             Put(RecordKind.Mark, _last, 0, default);
     }
 
+    /// <summary>Makes sure that further records go into a later segment than this one.</summary>
+    public void EndSegment(uint segment)
+    {
+        lock (_gate)
+        {
+            if (_next.Offset == SegmentFile.HeaderSize)
+                PutStart();
+
+            while (_next.Segment <= segment)
+                BeginSegment();
+
+            CountBytes();
+        }
+    }
+
+    /// <summary>Removes the segments before <paramref name="firstLive"/> once all records so far are durable.</summary>
+    public void FreeSegments(LogPosition? firstLive)
+    {
+        lock (_gate)
+        {
+            Put(RecordKind.Mark, _last, 0, default);
+            Free(firstLive);
+            CountBytes();
+        }
+    }
+
     /// <summary>Swaps the caller's empty batch for the pending one.</summary>
     /// <returns>False if no records are pending.</returns>
     public bool TryTake(ref WriteBatch batch)
@@ -131,13 +174,18 @@ internal sealed class LogWriter
             && _next.Offset > SegmentFile.HeaderSize + StartSize
             && kind != RecordKind.Mark)
         {
-            _fullSegments.Enqueue((_next.Segment, _next.Offset));
-            _fullBytes += _next.Offset;
-            _next = new LogPosition(_next.Segment + 1, SegmentFile.HeaderSize);
-            PutStart();
+            BeginSegment();
         }
 
         return Encode(kind, id, time, payload);
+    }
+
+    private void BeginSegment()
+    {
+        _fullSegments.Enqueue((_next.Segment, _next.Offset));
+        _fullBytes += _next.Offset;
+        _next = new LogPosition(_next.Segment + 1, SegmentFile.HeaderSize);
+        PutStart();
     }
 
     private void PutStart()

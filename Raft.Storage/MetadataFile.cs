@@ -25,10 +25,12 @@ public sealed class MetadataFile : IDisposable
     private const byte FoundingFlag = 1;
 
     private readonly DataDirectory _directory;
-    private readonly IDiskFile _file;
+    private readonly Lock _writing = new();
     private readonly byte[] _buffer = new byte[Size];
     private readonly bool _isWhole;
+    private IDiskFile _file;
     private ulong _generation;
+    private bool _isClosed;
     private StorageException? _failure;
 
     private MetadataFile(DataDirectory directory, IDiskFile file)
@@ -40,6 +42,9 @@ public sealed class MetadataFile : IDisposable
 
     /// <summary>The metadata that was last loaded or saved.</summary>
     public Metadata Current { get; private set; }
+
+    /// <summary>Set by <see cref="Scrub"/>, and cleared by <see cref="Rewrite"/>. Readable from any thread.</summary>
+    internal FileDamage? Damage { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Opens the file, or creates it for a node that belongs to no cluster.</summary>
     /// <exception cref="LogDamagedException">Both copies are damaged.</exception>
@@ -75,6 +80,74 @@ public sealed class MetadataFile : IDisposable
     /// <exception cref="StorageException">The disk failed; every later call fails too.</exception>
     public void Save(Metadata metadata)
     {
+        lock (_writing)
+            Overwrite(metadata);
+    }
+
+    /// <summary>Closes the file.</summary>
+    public void Dispose()
+    {
+        lock (_writing)
+        {
+            _isClosed = true;
+            _file.Dispose();
+        }
+    }
+
+    /// <summary>Checks that both copies on the disk are current. It delays no <see cref="Save"/> if they are.</summary>
+    internal void Scrub()
+    {
+        if (Damage is not null || FindDamage() is null)
+            return;
+
+        // A save may have been in progress.
+        lock (_writing)
+            Damage = _isClosed || _failure is not null ? null : FindDamage();
+    }
+
+    /// <summary>
+    /// Replaces the file atomically. Overwriting it could tear the only intact copy, and would reuse bad sectors.
+    /// </summary>
+    internal void Rewrite()
+    {
+        lock (_writing)
+        {
+            if (_isClosed || _failure is not null || Damage is null)
+                return;
+
+            string path = _file.Path;
+            _directory.EnsurePresent();
+            string temporary = WriteTemporary(_directory, path, Current, _generation);
+            try
+            {
+                _file.Dispose(); // Windows cannot replace an open file
+                _directory.Disk.Rename(temporary, path);
+                _directory.Disk.SyncDirectory(_directory.Path);
+                _file = _directory.Disk.Open(path, DiskOpen.ReadWrite);
+                Damage = null;
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                // It is unknown which file a restart would find, so no later vote could be made durable.
+                _failure = new StorageException($"The metadata file '{path}' could not be written: {e.Message}", e);
+                throw _failure;
+            }
+        }
+    }
+
+    private FileDamage? FindDamage() => FileDamage.Find(_directory.Disk, _file.Path, file =>
+    {
+        byte[] expected = new byte[Size];
+        byte[] found = new byte[Size];
+        Encode(expected, Current, _generation);
+        file.EvictFromCache(0, CopyOffset * 2);
+        return IsCurrent(0) && IsCurrent(CopyOffset) ? null : "a copy of term and vote is not what was written";
+
+        bool IsCurrent(int offset) => file.Read(found, offset) == Size && found.AsSpan().SequenceEqual(expected);
+    });
+
+    private void Overwrite(Metadata metadata)
+    {
         if (_failure is not null)
             throw _failure;
 
@@ -97,24 +170,23 @@ public sealed class MetadataFile : IDisposable
         Current = metadata;
     }
 
-    /// <summary>Closes the file.</summary>
-    public void Dispose() => _file.Dispose();
-
     private static void Create(DataDirectory directory, string path)
     {
-        byte[] bytes = new byte[CopyOffset * 2];
-        Metadata none = new(0, 0, 0, "", NewStoreId());
-        Encode(bytes, none, 0);
-        Encode(bytes.AsSpan(CopyOffset), none, 0);
-        string temporary = path + ".tmp";
-        using (IDiskFile file = directory.Disk.Open(temporary, DiskOpen.Create))
-        {
-            file.Write(bytes, 0);
-            file.Sync();
-        }
-
+        string temporary = WriteTemporary(directory, path, new Metadata(0, 0, 0, "", NewStoreId()), 0);
         directory.Disk.Rename(temporary, path);
         directory.Disk.SyncDirectory(directory.Path);
+    }
+
+    /// <summary>Writes and syncs a complete file beside the path, and returns its name.</summary>
+    private static string WriteTemporary(DataDirectory directory, string path, Metadata metadata, ulong generation)
+    {
+        byte[] bytes = new byte[CopyOffset * 2];
+        Encode(bytes, metadata, generation);
+        Encode(bytes.AsSpan(CopyOffset), metadata, generation);
+        using IDiskFile file = directory.Disk.Open(path + ".tmp", DiskOpen.Create);
+        file.Write(bytes, 0);
+        file.Sync();
+        return file.Path;
     }
 
     private static long NewStoreId()

@@ -139,6 +139,13 @@ public sealed class PosixDisk : IDisk
                 _ = LibC.SyncFileRange(handle, offset, length, LibC.BeginWriting);
         }
 
+        public void EvictFromCache(long offset, long length)
+        {
+            // A length of 0 would mean the whole file, and a 32-bit libc takes narrower offsets.
+            if (OperatingSystem.IsLinux() && Environment.Is64BitProcess && length > 0)
+                _ = LibC.Advise(handle, offset, length, LibC.DoNotNeed);
+        }
+
         public void Sync() => FileSync.SyncData(handle, path);
 
         public void Dispose() => handle.Dispose();

@@ -129,6 +129,18 @@ public sealed class RaftLog : IRaftLog, IDisposable
 
     internal LogSyncer Syncer => _syncer;
 
+    internal SegmentSet Segments => _segments;
+
+    /// <inheritdoc cref="LogWriter.FirstSegmentInUse"/>
+    internal uint FirstSegmentInUse => _writer.FirstSegmentInUse;
+
+    /// <summary>
+    /// The time of the latest snapshot's last entry, set by an owner that repairs damage. It stands in for the time of
+    /// a damaged entry: compaction asks only for that entry, and a status report can do with an estimate. While it is
+    /// null, every read of a damaged entry throws.
+    /// </summary>
+    internal long? SnapshotTime { get; set; }
+
     /// <summary>Whether the directory holds a log.</summary>
     public static bool Exists(DataDirectory directory, string fileName) =>
         directory.Disk.List(directory.Path).Any(name => SegmentFile.TryParseName(fileName, name, out _));
@@ -168,6 +180,19 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <inheritdoc/>
+    public ReadOnlyMemory<LogEntry> SliceIfIntact(long first, int maxCount, long maxBytes)
+    {
+        try
+        {
+            return Slice(first, maxCount, maxBytes);
+        }
+        catch (LogDamagedException) when (SnapshotTime is not null)
+        {
+            return default;
+        }
+    }
+
+    /// <inheritdoc/>
     public long SizeOf(long index)
     {
         if (index > Base.Index && index < Last.Index)
@@ -178,14 +203,31 @@ public sealed class RaftLog : IRaftLog, IDisposable
                 return next.Offset - position.Offset - LogRecord.HeadSize;
         }
 
-        return IsUncached(index) ? _reader.HeaderOf(index).PayloadLength
-            : Slice(index, 1, long.MaxValue).Span[0].Payload.Length;
+        try
+        {
+            return IsUncached(index) ? _reader.HeaderOf(index).PayloadLength
+                : Slice(index, 1, long.MaxValue).Span[0].Payload.Length;
+        }
+        catch (LogDamagedException) when (SnapshotTime is not null)
+        {
+            return 0; // the entry will never be sent
+        }
     }
 
     /// <inheritdoc/>
-    public long TimeAt(long index) => IsUncached(index) && SizeOf(index) > EntryReader.WindowSize
-        ? _reader.HeaderOf(index).Time // skips the checksum, which would need the whole payload
-        : Slice(index, 1, long.MaxValue).Span[0].Time;
+    public long TimeAt(long index)
+    {
+        try
+        {
+            return IsUncached(index) && SizeOf(index) > EntryReader.WindowSize
+                ? _reader.HeaderOf(index).Time // skips the checksum, which would need the whole payload
+                : Slice(index, 1, long.MaxValue).Span[0].Time;
+        }
+        catch (LogDamagedException) when (SnapshotTime is { } time)
+        {
+            return time;
+        }
+    }
 
     /// <inheritdoc/>
     public void Append(in LogEntry entry)
@@ -265,6 +307,37 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         _freeSpace.Refresh();
         _syncer.DeleteSpares();
+    }
+
+    /// <summary>The length of the durable part of a segment, with its header. Callable from any thread.</summary>
+    internal long DurableBytesOf(uint segment)
+    {
+        LogPosition durable = _syncer.Durable;
+        return segment == durable.Segment ? durable.Offset
+            : segment < durable.Segment ? _writer.BytesOfFull(segment) : SegmentFile.HeaderSize;
+    }
+
+    /// <summary>Makes sure that no further record goes into a segment, or an earlier one.</summary>
+    /// <returns>The index up to which the log must be compacted before those segments can be freed.</returns>
+    internal long EndSegment(uint segment)
+    {
+        _writer.EndSegment(segment);
+        _syncer.Signal();
+        (long low, long high) = (Base.Index, Last.Index);
+        while (low < high)
+        {
+            long middle = low + ((high - low + 1) / 2);
+            (low, high) = _entries.PositionAt(middle).Segment <= segment ? (middle, high) : (low, middle - 1);
+        }
+
+        return low;
+    }
+
+    /// <summary>Removes the segments before the first entry, also if there was nothing to compact.</summary>
+    internal void FreeUnusedSegments()
+    {
+        _writer.FreeSegments(_entries.FirstPosition);
+        _syncer.Signal();
     }
 
     /// <summary>Writes and syncs what is left, marks the end and closes the files.</summary>

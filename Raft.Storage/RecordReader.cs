@@ -3,16 +3,17 @@ using System.Buffers.Binary;
 namespace Raft.Storage;
 
 /// <summary>Reads and validates the records of one segment through a fixed-size buffer.</summary>
-internal sealed class RecordReader(IDiskFile file, uint segment, uint salt)
+internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte[]? buffer = null)
 {
-    private const int WindowSize = 256 * 1024;
+    /// <summary>The size of the buffer.</summary>
+    public const int WindowSize = 256 * 1024;
 
     /// <summary>
     /// A scan checksums at most this multiple of the file's length, so that a crafted file cannot stall startup.
     /// </summary>
     private const int ScanEffort = 16;
 
-    private readonly byte[] _window = new byte[WindowSize];
+    private readonly byte[] _window = buffer ?? new byte[WindowSize];
     private readonly long _length = Math.Min(file.Length, uint.MaxValue);
     private long _windowStart;
     private int _windowLength;

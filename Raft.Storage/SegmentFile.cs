@@ -54,6 +54,9 @@ internal sealed class SegmentFile : IDisposable
     /// <summary>The file's length, up to which writes need no more disk space. Used only by the syncer.</summary>
     public long Length { get; set; }
 
+    /// <summary>Set once the file is known to be damaged (<see cref="SegmentSet.ReportDamage"/>).</summary>
+    public FileDamage? Damage { get; set; }
+
     public static string NameOf(string logName, uint sequence) => $"{logName}.{sequence:D10}";
 
     /// <summary>Parses the sequence number from a segment's file name; false for any other name.</summary>

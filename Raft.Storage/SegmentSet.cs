@@ -18,6 +18,7 @@ internal sealed class SegmentSet : IDisposable
     private readonly Lock _gate = new();
     private readonly SortedList<uint, SegmentFile> _segments = [];
     private readonly Queue<string> _spares = new();
+    private volatile SegmentFile[] _damaged = [];
     private bool _hasSpares;
     private bool _isDisposed;
 
@@ -29,6 +30,32 @@ internal sealed class SegmentSet : IDisposable
         _freeSpace = freeSpace;
         foreach (SegmentFile segment in segments)
             _segments.Add(segment.Sequence, segment);
+    }
+
+    /// <summary>A copy of the list of segments, oldest first.</summary>
+    public SegmentFile[] All
+    {
+        get
+        {
+            lock (_gate)
+                return [.. _segments.Values];
+        }
+    }
+
+    /// <summary>The damaged segments that have not been deleted yet.</summary>
+    public SegmentFile[] Damaged => _damaged;
+
+    /// <summary>Records the first damage that is found in a segment, unless it has been removed.</summary>
+    public void ReportDamage(SegmentFile segment, FileDamage damage)
+    {
+        lock (_gate)
+        {
+            if (segment.Damage is null && _segments.ContainsKey(segment.Sequence))
+            {
+                segment.Damage = damage;
+                _damaged = [.. _damaged, segment];
+            }
+        }
     }
 
     public SegmentFile? Find(uint sequence)
@@ -131,7 +158,13 @@ internal sealed class SegmentSet : IDisposable
     private void Remove(SegmentFile old)
     {
         // A file longer than a segment, made for one large entry, would waste disk space as a spare.
-        if (_spares.Count < MaxSpares && old.File.Length <= _options.SegmentBytes && !_freeSpace.IsLow)
+        if (old.Damage is not null)
+        {
+            // Its sectors are not used again, and a power failure must not bring it back.
+            _directory.Disk.Delete(old.File.Path);
+            _directory.Disk.SyncDirectory(_directory.Path);
+        }
+        else if (_spares.Count < MaxSpares && old.File.Length <= _options.SegmentBytes && !_freeSpace.IsLow)
         {
             string spare = old.File.Path + SegmentFile.SpareSuffix;
             _directory.Disk.Rename(old.File.Path, spare);
@@ -144,7 +177,10 @@ internal sealed class SegmentSet : IDisposable
         }
 
         lock (_gate)
+        {
             _segments.Remove(old.Sequence);
+            _damaged = Array.FindAll(_damaged, segment => segment != old);
+        }
 
         old.Dispose();
     }

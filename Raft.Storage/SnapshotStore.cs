@@ -34,6 +34,7 @@ public sealed class SnapshotStore : IDisposable
     private byte[] _chunk = [];
     private IDiskFile? _latest;
     private SnapshotId _id;
+    private volatile SnapshotChecksum? _checksum;
     private Reception? _receiving;
     private Reception? _arrived;
     private long _receptions;
@@ -88,6 +89,9 @@ public sealed class SnapshotStore : IDisposable
         get => Volatile.Read(ref _unfinished);
         set => Volatile.Write(ref _unfinished, value);
     }
+
+    /// <summary>What the file should contain; null while that is unknown. Readable from any thread.</summary>
+    internal SnapshotChecksum? Checksum => _checksum;
 
     /// <summary>Bytes of chunks stored since the store was opened. Readable from any thread.</summary>
     public long ReceivedBytes => Volatile.Read(ref _receivedBytes);
@@ -145,6 +149,7 @@ public sealed class SnapshotStore : IDisposable
                 _latest!.Dispose();
                 _latest = null;
                 _id = default;
+                _checksum = null;
             }
 
             string aside = $"{Path}.{suffix}";
@@ -180,7 +185,8 @@ public sealed class SnapshotStore : IDisposable
             if (_chunk.Length < maxBytes)
                 _chunk = new byte[maxBytes];
 
-            return _chunk.AsMemory(0, _latest.Read(_chunk.AsSpan(0, maxBytes), offset));
+            Span<byte> buffer = _chunk.AsSpan(0, maxBytes);
+            return _chunk.AsMemory(0, _checksum?.ReadChunk(_latest, buffer, offset) ?? _latest.Read(buffer, offset));
         }
     }
 
@@ -281,8 +287,25 @@ public sealed class SnapshotStore : IDisposable
         _receiving?.Content.Dispose();
     }
 
+    /// <summary>Records the checksum of the file that was loaded at startup.</summary>
+    internal void ComputeChecksum()
+    {
+        lock (_replacing)
+        {
+            if (!_isClosed && _latest is not null)
+                _checksum ??= SnapshotChecksum.Of(_latest);
+        }
+    }
+
+    /// <summary>Whether the checksum is that of the present file. Waits for a replacement in progress.</summary>
+    internal bool IsStillLatest(SnapshotChecksum checksum)
+    {
+        lock (_replacing)
+            return _checksum == checksum;
+    }
+
     /// <summary>Replaces the snapshot with a synced file, unless a later snapshot was stored meanwhile.</summary>
-    internal bool Replace(string temporary, SnapshotId id)
+    internal bool Replace(string temporary, SnapshotId id, uint crc)
     {
         lock (_replacing)
         {
@@ -301,7 +324,10 @@ public sealed class SnapshotStore : IDisposable
                 IDiskFile replaced = _directory.Disk.Open(Path, DiskOpen.Read);
                 IDiskFile? former;
                 lock (_gate)
+                {
                     (former, _latest, _id) = (_latest, replaced, id);
+                    _checksum = new SnapshotChecksum(Path, id.Size, crc);
+                }
 
                 former?.Dispose(); // not under the lock, which consensus takes
                 return true;

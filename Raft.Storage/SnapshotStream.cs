@@ -24,6 +24,7 @@ public sealed class SnapshotStream : Stream
     private int _buffered;
     private long _written;
     private long _synced;
+    private uint _crc;
 
     internal SnapshotStream(SnapshotStore store, EntryId last, string temporary, DataDirectory directory,
         long reserve)
@@ -89,6 +90,7 @@ public sealed class SnapshotStream : Stream
 
         _file.Write(_buffer.AsSpan(0, _buffered), _written);
         _file.BeginSync(_written, _buffered);
+        _crc = Crc32C.Append(_crc, _buffer.AsSpan(0, _buffered));
         _written += _buffered;
         _buffered = 0;
         if (IsThrottled && _written - _synced >= MaxUnsyncedBytes)
@@ -115,7 +117,7 @@ public sealed class SnapshotStream : Stream
         {
             Seal();
             SnapshotId id = new(_last, Length, checksum);
-            if (!_store.Replace(_temporary, id))
+            if (!_store.Replace(_temporary, id, _crc))
             {
                 Dispose();
                 return null;

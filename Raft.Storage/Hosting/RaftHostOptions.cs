@@ -55,6 +55,9 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.SnapshotInterval"/>
     public long? SnapshotInterval { get; set; }
 
+    /// <inheritdoc cref="RaftNodeOptions.ScrubInterval"/>
+    public TimeSpan? ScrubInterval { get; set; }
+
     /// <inheritdoc cref="RaftNodeOptions.SkippedEntries"/>
     public long[] SkippedEntries { get; set; } = [];
 
@@ -108,6 +111,7 @@ public sealed class RaftHostOptions
         node = node with
         {
             Timeout = Time(Timeout, nameof(Timeout)) ?? node.Timeout,
+            ScrubInterval = ScrubInterval ?? node.ScrubInterval,
             Raft = node.Raft with
             {
                 ElectionTimeout = Time(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,

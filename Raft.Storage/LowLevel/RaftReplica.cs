@@ -45,6 +45,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Rotation = options.SnapshotInterval is null
             ? null : new SnapshotRotation(() => NodeId, options.SnapshotSpacing, time);
         Snapshots = new SnapshotManager(this, loop, format, options);
+        Scrubber = new DiskScrubber(this, options.Logger);
         loop.Attach(this);
     }
 
@@ -77,6 +78,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     /// <summary>Takes and installs snapshots.</summary>
     public SnapshotManager Snapshots { get; }
+
+    /// <summary>Finds and repairs damage in the files.</summary>
+    public DiskScrubber Scrubber { get; }
 
     /// <summary>Tells whether the disks have space for more entries.</summary>
     public DiskBudget Disk { get; }
@@ -156,8 +160,12 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         RaftLog log = OpenLog();
         RaftRestart restart = Files!.Restart(snapshot);
+        log.SnapshotTime = snapshot?.Time ?? 0;
         if (snapshot is not null)
+        {
+            Files.Snapshots.ComputeChecksum();
             Snapshots.StartFrom(snapshot);
+        }
 
         _stopTimeout = options.ElectionTimeout;
         lock (Steps.Lock)
@@ -273,6 +281,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
 
         Snapshots.TakeIfDue();
+        Scrubber.Tick(now);
         Ticked?.Invoke();
     }
 

@@ -12,11 +12,16 @@ namespace Raft.Storage.LowLevel;
 public sealed class ReplicaFiles : IDisposable
 {
     private readonly DataDirectory _directory;
-    private readonly MetadataFile _metadata = null!;
+    private readonly MetadataFile? _metadata;
+    private readonly (Metadata Owner, LogDamagedException Cause) _lostMetadata;
     private readonly string _logName;
     private bool _isClosed;
 
     /// <summary>Opens the directory of a member, or an empty one.</summary>
+    /// <remarks>
+    /// If a member's term and vote are damaged, that is reported like a damaged log: when the log is opened. Raft
+    /// cannot start, but the node can still ask its cluster whether it may rejoin as a new member.
+    /// </remarks>
     /// <param name="path">The directory. It is created if it is missing.</param>
     /// <param name="logName">The name of the log, from which the names of its segments are derived.</param>
     /// <param name="snapshotName">The name of the snapshot file.</param>
@@ -28,7 +33,15 @@ public sealed class ReplicaFiles : IDisposable
         _directory = DataDirectory.Open(path, disk ?? Platform.Simulation?.Disk ?? new PosixDisk());
         try
         {
-            _metadata = MetadataFile.Open(_directory);
+            try
+            {
+                _metadata = MetadataFile.Open(_directory);
+            }
+            catch (LogDamagedException damage) when (ReadOwnerOfLog() is { } owner)
+            {
+                _lostMetadata = (owner, damage);
+            }
+
             Snapshots = SnapshotStore.Open(_directory, snapshotName);
             if (!IsMember && RaftLog.Exists(_directory, logName))
             {
@@ -46,10 +59,13 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     /// <summary>The cluster id, node id, term and vote.</summary>
-    public Metadata Identity => _metadata.Current;
+    public Metadata Identity => _metadata?.Current ?? _lostMetadata.Owner;
 
     /// <summary>Whether the files belong to a member of a cluster.</summary>
     public bool IsMember => Identity.ClusterId.Length > 0;
+
+    /// <exception cref="LogDamagedException">The file was damaged at the start.</exception>
+    internal MetadataFile MetadataFile => _metadata ?? throw _lostMetadata.Cause;
 
     /// <summary>The locked directory.</summary>
     internal DataDirectory Directory => _directory;
@@ -104,16 +120,16 @@ public sealed class ReplicaFiles : IDisposable
     /// Whether this member bootstraps the cluster, which a start after a crash has to resume.
     /// </param>
     public void Enter(string clusterId, int nodeId, bool isFounding) =>
-        _metadata.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
+        MetadataFile.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
 
     /// <summary>Durably records that the bootstrap is complete.</summary>
-    public void Founded() => _metadata.Save(Identity with { IsFounding = false });
+    public void Founded() => MetadataFile.Save(Identity with { IsFounding = false });
 
     /// <summary>Durably records the oldest protocol version that the cluster accepts.</summary>
-    internal void RequireProtocol(int version) => _metadata.Save(Identity with { RequiredProtocol = version });
+    internal void RequireProtocol(int version) => MetadataFile.Save(Identity with { RequiredProtocol = version });
 
     /// <summary>Durably records the term and the vote.</summary>
-    public void Vote(long term, int votedFor) => _metadata.Save(Identity with { Term = term, VotedFor = votedFor });
+    public void Vote(long term, int votedFor) => MetadataFile.Save(Identity with { Term = term, VotedFor = votedFor });
 
     /// <summary>Recovers the log, or creates it.</summary>
     /// <param name="settings">Adjusts the log's settings.</param>
@@ -121,7 +137,7 @@ public sealed class ReplicaFiles : IDisposable
     /// <exception cref="StorageException">The log is damaged, belongs to another node, or cannot be used.</exception>
     internal RaftLog OpenLog(Func<RaftLogOptions, RaftLogOptions> settings, ILogger logger)
     {
-        (string clusterId, int nodeId) = (Identity.ClusterId, Identity.NodeId);
+        (string clusterId, int nodeId) = (MetadataFile.Current.ClusterId, MetadataFile.Current.NodeId);
         RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = _logName };
         options = settings(options);
         Log = RaftLog.Open(_directory, Platform.Simulation?.Configure(options) ?? options);
@@ -197,5 +213,26 @@ public sealed class ReplicaFiles : IDisposable
     {
         Close();
         _directory.Dispose();
+    }
+
+    /// <summary>The cluster and node in a segment's header, without term or vote; null if there is none.</summary>
+    private Metadata? ReadOwnerOfLog()
+    {
+        try
+        {
+            if (_directory.Disk.List(Path).FirstOrDefault(name => SegmentFile.TryParseName(_logName, name, out _))
+                is not { } segment)
+            {
+                return null;
+            }
+
+            using IDiskFile file = _directory.Disk.Open(_directory.PathOf(segment), DiskOpen.Read);
+            SegmentHeader header = SegmentFile.ReadHeader(file);
+            return new Metadata(0, 0, header.NodeId, header.ClusterId, 0);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or StorageException)
+        {
+            return null;
+        }
     }
 }

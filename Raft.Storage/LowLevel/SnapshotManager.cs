@@ -45,6 +45,7 @@ public sealed class SnapshotManager
     private long _retryAt = long.MinValue;
     private long _sizeAtFailure;
     private long _logSizeBefore;
+    private long _capturedTime;
 
     // Copies of the store's values. Its lock is held while it reads a chunk, and the apply loop must not wait for that.
     private long _latestIndex;
@@ -115,6 +116,13 @@ public sealed class SnapshotManager
     internal void TakeIfDue()
     {
         if (IsDue())
+            _ = Begin(keepsTail: true);
+    }
+
+    /// <summary>Begins a snapshot, unless one is in progress or has just failed. Call it outside a step.</summary>
+    internal void TakeUnlessPaused()
+    {
+        if (MayRetry())
             _ = Begin(keepsTail: true);
     }
 
@@ -229,6 +237,7 @@ public sealed class SnapshotManager
 
         InProgress = last;
         _logSizeBefore = _replica.Files!.Log!.FileSize;
+        _capturedTime = _loop.ClusterTime;
         SnapshotCapture capture = _format.Capture(last, _loop.ClusterTime, members);
         string? failure;
         if (!capture.IsConcurrent)
@@ -284,8 +293,11 @@ public sealed class SnapshotManager
             ulong checksum = capture.Write(file);
             if (file.Commit(checksum) is { } id)
             {
-                _replica.Step(
-                    server => _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index)));
+                _replica.Step(server =>
+                {
+                    _replica.Files!.Log!.SnapshotTime = _capturedTime;
+                    _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index));
+                });
                 _logger.LogInformation(
                     "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
             }

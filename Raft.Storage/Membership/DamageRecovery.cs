@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Lets a node that finds its log or snapshot damaged at the start continue as if it had lost its disk: it archives all
+/// Lets a node that finds a file damaged at the start continue as if it had lost its disk: it archives all
 /// its files and joins again as a new member.
 /// </summary>
 /// <remarks>

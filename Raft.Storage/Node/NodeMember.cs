@@ -52,6 +52,7 @@ internal sealed class NodeMember
             HousekeepingInterval = TimeSpan.FromMilliseconds(100),
         };
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
+        Replica.Scrubber.Interval = options.ScrubInterval;
         Replica.Housekeeping += server => _protocol!.Update(server, IsGathering);
         Replica.StateChanged += _ => UpdateOffice();
         _driver = Replica.Driver;

@@ -26,7 +26,8 @@ internal sealed class NodeMeter : IDisposable
     /// <param name="options">The node's options.</param>
     /// <param name="status">Returns the node's status, or null.</param>
     /// <param name="logSize">Returns the size of the log in bytes.</param>
-    public NodeMeter(RaftNodeOptions options, Func<RaftStatus?> status, Func<long> logSize)
+    /// <param name="scrubber">Counts damaged files.</param>
+    public NodeMeter(RaftNodeOptions options, Func<RaftStatus?> status, Func<long> logSize, DiskScrubber scrubber)
     {
         _options = options;
         string name = options.IsRehearsal ? "Raft.Storage.Rehearsal" : "Raft.Storage"; // which no collector reads
@@ -44,6 +45,10 @@ internal sealed class NodeMeter : IDisposable
         _meter.CreateObservableGauge("raft.applied", () => status()?.Cursors.Applied ?? 0,
             description: "The last entry that the state machine has finished.");
         _meter.CreateObservableGauge("raft.log.size", logSize, "By", "Bytes of the log after the latest snapshot.");
+        _meter.CreateObservableGauge("raft.disk.damaged", () => scrubber.DamagedFiles,
+            description: "Damaged files that are not replaced yet.");
+        _meter.CreateObservableGauge("raft.disk.damage.found", () => scrubber.DamageCount,
+            description: "How often a file was found damaged since the start.");
     }
 
     /// <summary>Whether anything collects the metrics or traces of calls. If not, calls skip measuring.</summary>

@@ -111,7 +111,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             () => _requests.ReadAsync(new ReadRequest<bool>(static () => true), CancellationToken.None), _logger);
         _stopping = _stop.Token;
         _member.Replica.StartClock();
-        _meter = new NodeMeter(options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0);
+        _meter = new NodeMeter(
+            options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0, _member.Replica.Scrubber);
         _ending = OnStoppedAsync();
         (stateMachine as INodeBound<TResult>)?.Bind(this);
     }

@@ -92,6 +92,12 @@ public sealed record RaftNodeOptions
     }
 
     /// <summary>
+    /// The least pause between two passes in which the node re-reads its files, and replaces damaged ones from memory.
+    /// A pass reads 1 MiB per second, for at most a fifth of the time. Zero turns that off. Default: 15 s.
+    /// </summary>
+    public TimeSpan ScrubInterval { get; init; } = DiskScrubber.DefaultInterval;
+
+    /// <summary>
     /// Indexes of entries that are not applied, because the state machine fails at them
     /// (<see cref="RaftEntryFailedException.Index"/>). Stop all nodes, start them with the same list, and keep it.
     /// Default: none.
@@ -202,6 +208,7 @@ public sealed record RaftNodeOptions
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Timeout, TimeSpan.Zero, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Timeout, MaxTimeout, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(SnapshotInterval, nameof(SnapshotInterval));
+        ArgumentOutOfRangeException.ThrowIfLessThan(ScrubInterval, TimeSpan.Zero, nameof(ScrubInterval));
         ArgumentNullException.ThrowIfNull(SkippedEntries);
         ArgumentNullException.ThrowIfNull(Raft);
         ValidateRaft(Raft);

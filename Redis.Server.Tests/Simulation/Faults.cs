@@ -1,6 +1,7 @@
 using System.Globalization;
 using Raft.Core;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Frontend;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -96,6 +97,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             "cut-power" => () => node.Disk.CutAt = node.Disk.Steps + Number(words[1]),
             "fail-disk" => () => node.Disk.FailAt = node.Disk.Steps + Number(words[1]),
             "fill-disk" => () => node.FillDisk(Number(words[1])),
+            "flip-bit" => () => FlipBit(node, Enum.Parse<DamagedFile>(words[1]), Number(words[2])),
             "slow-disk" => () => node.SyncDelay = Milliseconds(words[1]),
             "pause" => () => node.Pause(),
             "stall-apply" => () => node.StallApply(),
@@ -113,6 +115,16 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             _ => throw new FormatException($"Not a step: {verb}"),
         };
         inject();
+    }
+
+    /// <summary>A node that joined later would archive its files and rejoin, which needs a real process.</summary>
+    private void FlipBit(SimulatedNode node, DamagedFile file, int place)
+    {
+        if (node.Id <= cluster.Settings.Nodes && node is { IsUp: true, IsInstallingSnapshot: false }
+            && node.Server.Host.Admission.State == NodeState.Up)
+        {
+            node.Damage.Flip(file, place);
+        }
     }
 
     /// <summary>An operator keeps three voters.</summary>

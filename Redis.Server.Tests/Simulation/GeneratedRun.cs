@@ -58,6 +58,7 @@ internal sealed class GeneratedRun : IDisposable
             WindowBytes = random.Next(2) == 0 ? 4096 : 256 * 1024,
             Options = $"--raft.proxy-response-timeout {ResponseTimeout.TotalMilliseconds:0} --proto-max-bulk-len 1mb "
                 + "--raft.connection-timeout 600 --raft.response-timeout 400 --raft.reconnect-interval 30 "
+                + $"--raft.scrub-interval {(seed % 2 == 0 ? 100 : 2000)} "
                 + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
                 + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
                 + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "
@@ -108,6 +109,16 @@ internal sealed class GeneratedRun : IDisposable
         _history.Clients.ForEach(client => client.Close());
         _cluster.RunFor(CleanUpTime + (2 * MonitorInterval));
         CheckLogIsQuiet();
+        CheckNoFalseDamage();
+    }
+
+    private void CheckNoFalseDamage()
+    {
+        foreach (SimulatedNode node in _cluster.Nodes.Where(node => !node.Damage.HasOccurred && !node.MayFailOnDisk))
+        {
+            if (node.Warnings.Find(line => line.Contains("is damaged", StringComparison.Ordinal)) is { } warning)
+                throw new SimulationException("false damage", $"n{node.Id}: {warning}");
+        }
     }
 
     private void Execute(ServerStep step)
@@ -151,7 +162,7 @@ internal sealed class GeneratedRun : IDisposable
             if (_cluster.Now > deadline)
             {
                 throw new SimulationException(
-                    "no rest", $"the log still grows or has no leader, at {_history.Log.Count}");
+                    "no rest", $"the log still grows, has no leader or is not repaired, at {_history.Log.Count}");
             }
 
             committed = _history.Log.Count;
@@ -159,7 +170,7 @@ internal sealed class GeneratedRun : IDisposable
             _cluster.RunFor(3 * ElectionTimeout);
         }
         while (_history.Log.Count > committed || _cluster.Now - _disturbedAt < 3 * ElectionTimeout
-            || _cluster.Members.Any(node => node.AppliedIndex < committed)
+            || _cluster.Members.Any(node => node.AppliedIndex < committed || node.Damage.IsPresent)
             || _clients.Open.Any(client => client.Pending is { MayBlockForever: false }));
 
         _history.SettledIndex = committed;

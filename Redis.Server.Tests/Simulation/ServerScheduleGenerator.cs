@@ -65,6 +65,9 @@ internal sealed class ServerScheduleGenerator
             Traffic(_random.Next(3 * Election), 60);
         }
 
+        if (_random.Next(3) == 0)
+            DamageDisks(Pick(chosen));
+
         return _steps;
     }
 
@@ -199,6 +202,22 @@ internal sealed class ServerScheduleGenerator
         Add(Pick($"fail-disk {Victim()} {_random.Next(1, 20)}", $"cut-power {Victim()} {_random.Next(1, 20)}",
             "isolate leader"));
         Traffic(3 * Election, 50);
+    }
+
+    /// <summary>Bits flip on one disk or on several, during another episode. Then all nodes may lose power.</summary>
+    private void DamageDisks(Action meanwhile)
+    {
+        for (int count = Pick(1, 2, 3 * _nodes); count > 0; count--)
+        {
+            Add($"flip-bit {AnyNode()} {Pick([DamagedFile.Log, .. Enum.GetValues<DamagedFile>()])} {_random.Next()}");
+            Traffic(_random.Next(Election / 2), 5);
+        }
+
+        meanwhile();
+        Add("heal");
+        Traffic(_random.Next(6 * Election), 40);
+        for (int node = Pick(0, _nodes); node > 0; node--)
+            Add($"crash {node} {Pick(CrashKind.Lost, CrashKind.Torn)}");
     }
 
     private void Restart()

@@ -34,6 +34,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
     public FaultyDisk Disk { get; private set; } = new();
 
+    /// <summary>A start that is refused because of this damage is no failure. The damage is then undone.</summary>
+    public DiskDamage Damage => field ??= new DiskDamage(this);
+
     /// <summary>Added to the command line at the next start.</summary>
     public string Options { get; set; } = "";
 
@@ -250,11 +253,18 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>What the process around a node does: it exits when the node ends.</summary>
     private async Task RunAsync(Node server, SimulatedProcess process)
     {
+        bool startsDamaged = Damage.IsPresent;
         try
         {
             await server.StartAsync().ConfigureAwait(false);
             await server.Ended.ConfigureAwait(false);
             IsRemoved = process.IsAlive;
+        }
+        catch (StorageException exception) when (startsDamaged && !server.Host.Replica.IsStarted)
+        {
+            cluster.Trace($"n{id} does not start: {exception.Message}");
+            if (process.IsAlive)
+                Damage.Undo();
         }
         catch (Exception exception)
         {

@@ -87,6 +87,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
             Consensus, Admission, Self, loading, founding, Membership, LogEvents, _coreOptions, Fail, options, _logger);
         Application.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
+        Replica.Scrubber.Interval = options.Raft.ScrubInterval;
         Replica.LogSynced += LogEvents.OnSynced;
         Replica.Ticked += Tick;
     }
@@ -335,6 +336,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         Membership.Options = MembershipHost.OptionsFrom(_options.Raft);
         SharedOptions.Offer();
         Application.ApplyDelay = _options.Raft.Failures.LogDelayApply;
+        Replica.Scrubber.Interval = _options.Raft.ScrubInterval;
         Consensus.Step(server =>
         {
             server.Options = _coreOptions.Current;

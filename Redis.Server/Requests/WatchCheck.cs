@@ -46,7 +46,11 @@ internal sealed class WatchCheck(Application application, CommandTable table)
         long index = applied + 1;
         while (index <= log.Last.Index)
         {
-            foreach (ref readonly LogEntry entry in log.Slice(index, int.MaxValue, long.MaxValue).Span)
+            ReadOnlySpan<LogEntry> entries = log.SliceIfIntact(index, int.MaxValue, long.MaxValue).Span;
+            if (entries.IsEmpty)
+                return false; // a damaged entry may have changed any key
+
+            foreach (ref readonly LogEntry entry in entries)
             {
                 if (entry.Type == EntryType.Application && (moves || MayChange(watches, entry.Payload.Span)))
                     return false;

@@ -49,6 +49,24 @@ groups:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. A leader whose disk is nearly full refuses writes"
           action: "Free up disk space, or give the data directory a larger disk."
 
+      - alert: RedisRaftFileDamaged
+        expr: raft_disk_damaged_files > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has damaged files that it has not replaced: a restart may fail"
+          action: "Its log names them, and says why a snapshot failed. Fix that, or replace the node."
+
+      - alert: RedisRaftDiskUnreliable
+        expr: raft_disk_damage_found > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has damaged {{ $value }} files since the node started"
+          action: "The node replaces them from memory. Check the disk, and replace it if this recurs."
+
       - alert: RedisRaftMemoryFull
         expr: 100 * redis_memory_bytes / redis_memory_limit_bytes > 90
         for: 1m

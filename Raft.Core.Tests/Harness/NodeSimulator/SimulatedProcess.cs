@@ -82,6 +82,7 @@ internal sealed class SimulatedProcess : IDisposable
             Address = $"n{Id}:1",
             Timeout = TimeSpan.FromMilliseconds(_world.Settings.Timeout),
             SnapshotInterval = _world.Settings.SnapshotInterval,
+            ScrubInterval = TimeSpan.FromSeconds(1),
             Raft = new RaftOptions
             {
                 ElectionTimeout = election,
@@ -171,6 +172,13 @@ internal sealed class SimulatedProcess : IDisposable
 
     /// <summary>Fails the given disk change, counted from now.</summary>
     public void FailDiskAt(int change) => _disk.FailAt = _disk.Steps + change;
+
+    /// <summary>Flips a bit at an offset in every file that is long enough.</summary>
+    public void FlipBits(int offset)
+    {
+        foreach (FaultyFile file in _disk.Paths.Select(path => _disk[path]).Where(file => file.Length > offset))
+            file.Corrupt(offset, mask: 1);
+    }
 
     /// <summary>Suspends the process.</summary>
     public void Pause(int milliseconds)

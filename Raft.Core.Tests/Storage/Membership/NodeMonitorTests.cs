@@ -70,6 +70,7 @@ public sealed class NodeMonitorTests
 
     [TestCase("raft.log")]
     [TestCase("raft.snapshot")]
+    [TestCase("raft.meta")]
     public async Task A_node_with_damaged_files_rejoins_a_healthy_cluster_under_a_new_id(string name)
     {
         await using TestCluster cluster = new(3);
@@ -82,6 +83,34 @@ public sealed class NodeMonitorTests
         Assert.That(cluster[2].Members.Select(member => member.Id), Does.Not.Contain(old));
         string archive = Directory.GetDirectories(cluster.DirectoryOf(2), $"damaged-node-{old}-*").Single();
         Assert.That(Directory.GetFiles(archive, $"{name}*"), Is.Not.Empty);
+    }
+
+    [Test]
+    public async Task Files_that_are_damaged_while_the_node_runs_are_replaced()
+    {
+        using LogLines log = new();
+        await using TestCluster cluster = new(1);
+        cluster.Options = cluster.Options with { ScrubInterval = TimeSpan.FromMilliseconds(1), LoggerFactory = log };
+        await cluster.StartAsync(0);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        Assert.That(await cluster[0].Member.Replica.Snapshots.TakeAsync(keepsTail: true), Is.Null);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+
+        foreach (string name in (string[])["raft.meta", "raft.snapshot", "raft.log.0000000001"])
+        {
+            string path = Path.Combine(cluster.DirectoryOf(0), name);
+            using (FileStream file = new(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete))
+            {
+                file.Position = name == "raft.snapshot" ? 20 : 4096 + 20;
+                file.Write("damage"u8);
+            }
+
+            await log.SeenAsync($"{name}' has been replaced");
+        }
+
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+        Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(3));
     }
 
     [Test]
@@ -106,8 +135,11 @@ public sealed class NodeMonitorTests
         foreach (string path in Directory.GetFiles(cluster.DirectoryOf(2), $"{name}*"))
         {
             using FileStream file = File.OpenWrite(path);
-            file.Position = 20;
-            file.Write("damage"u8);
+            foreach (int copy in name == "raft.meta" ? (int[])[0, 4096] : [0])
+            {
+                file.Position = copy + 20;
+                file.Write("damage"u8);
+            }
         }
 
         return id;

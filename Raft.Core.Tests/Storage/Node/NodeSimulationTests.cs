@@ -33,6 +33,23 @@ public sealed class NodeSimulationTests
     public void WithoutFaultsRepliesAreNotDelayed() =>
         Assert.That(NodeWorld.Play(new NodeWorldSettings(1) { FaultInterval = 0 }), Is.Null);
 
+    /// <summary>The offsets hit segment headers, records, snapshots and both copies of the metadata.</summary>
+    [Test]
+    public void DamageOnAllDisks_IsRepairedBeforeAPowerFailure([Range(1, 4)] int seed)
+    {
+        using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0, SnapshotInterval = 1_000_000 });
+        world.Run(2000);
+        foreach (int offset in (int[])[20, 4096 + 20])
+        {
+            Array.ForEach(world.Nodes, node => node.FlipBits(offset));
+            world.Run(4000);
+        }
+
+        Array.ForEach(world.Nodes, node => node.Crash(CrashKind.Lost));
+
+        Assert.That(world.Finish, Throws.Nothing);
+    }
+
     [Test]
     public void ARead_SurvivesALeaderChange()
     {

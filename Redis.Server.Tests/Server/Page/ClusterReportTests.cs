@@ -93,6 +93,10 @@ internal sealed class ClusterReportTests
         "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
     [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
         "node1:6379 and another node have different users or passwords for clients")]
+    [TestCase("RedisRaftFileDamaged", "raft_disk_damaged_files", 0, 1,
+        "node1:6379 has damaged files that it has not replaced: a restart may fail")]
+    [TestCase("RedisRaftDiskUnreliable", "raft_disk_damage_found", 0, 2,
+        "The disk of node1:6379 has damaged 2 files since the node started")]
     [TestCase("RedisRaftArchiveLate", "raft_archive_overdue_seconds", 30, 31,
         "The log archive of the cluster is 31 s overdue")]
     [TestCase("RedisRaftArchiveGap", "raft_archive_recent_gap", 0, 1,
@@ -184,6 +188,8 @@ internal sealed class ClusterReportTests
             "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
             "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
             "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
+            "RedisRaftFileDamaged" => Healthy with { DamagedFiles = (int)value },
+            "RedisRaftDiskUnreliable" => Healthy with { DamageFound = (long)value },
             "RedisRaftArchiveLate" => Healthy with { ArchiveOverdue = value },
             "RedisRaftArchiveGap" => Healthy with { HasArchiveGap = value > 0 },
             "RedisRaftRestoreUnfinished" => Healthy with { IsRestoring = value > 0 },

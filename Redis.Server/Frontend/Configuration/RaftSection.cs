@@ -150,6 +150,12 @@ internal sealed class RaftSection(OptionTable table)
 
     public bool LogFsync => _logFsync.Value;
 
+    private readonly IntegerOption _scrubInterval = table.Add(new IntegerOption(
+        "raft.scrub-interval", (long)DiskScrubber.DefaultInterval.TotalMilliseconds, 0, int.MaxValue, "ms",
+        OptionFlags.Ours, "Least pause between passes that re-read the node's files and repair them; 0: never."));
+
+    public TimeSpan ScrubInterval => TimeSpan.FromMilliseconds(_scrubInterval.Value);
+
     private readonly EnumOption<QuorumReads> _quorumReads = table.Add(new EnumOption<QuorumReads>(
         "raft.quorum-reads", QuorumReads.Yes, QuorumReadNames, OptionFlags.None,
         "How the leader makes sure that it still leads before it answers a read. yes: it asks a majority; lease: recent answers suffice (set it on all nodes from the start); no: a read may be stale."));

@@ -136,6 +136,9 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "snapshot_in_progress", taking.IsInProgress ? "yes" : "no");
         Field(text, "snapshot_in_progress_last_idx", taking.InProgress.Index);
         Field(text, "snapshot_in_progress_last_term", taking.InProgress.Term);
+        Field(text, "scrub_passes", host.Replica.Scrubber.PassCount);
+        Field(text, "disk_damage_found", host.Replica.Scrubber.DamageCount);
+        Field(text, "disk_damaged_files", host.Replica.Scrubber.DamagedFiles);
     }
 
     /// <summary>The fields of a node that has not yet run INIT or JOIN.</summary>

@@ -73,6 +73,16 @@ internal static class AlertRules
             + "A leader whose disk is nearly full refuses writes",
         "Free up disk space, or give the data directory a larger disk."));
 
+    public static AlertRule FileDamaged { get; } = Add(new("RedisRaftFileDamaged", Critical, For: "5m",
+        "raft_disk_damaged_files > 0",
+        "{{ $labels.instance }} has damaged files that it has not replaced: a restart may fail",
+        "Its log names them, and says why a snapshot failed. Fix that, or replace the node."));
+
+    public static AlertRule DiskUnreliable { get; } = Add(new("RedisRaftDiskUnreliable", Warning, For: "1m",
+        "raft_disk_damage_found > 0",
+        "The disk of {{ $labels.instance }} has damaged {{ $value }} files since the node started",
+        "The node replaces them from memory. Check the disk, and replace it if this recurs."));
+
     public static AlertRule MemoryFull { get; } = Add(new("RedisRaftMemoryFull", Critical, For: "1m",
         $"100 * redis_memory_bytes / redis_memory_limit_bytes > {MaxMemoryPercent}",
         "The data of {{ $labels.instance }} takes {{ $value | humanize }} % of maxmemory. "

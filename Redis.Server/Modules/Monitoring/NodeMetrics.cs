@@ -117,6 +117,11 @@ internal static class NodeMetrics
         services.Host.SyncMeasured += elapsed => durations.Record(elapsed.TotalSeconds);
         metrics.Gauge("raft.log.bytes", "Size of the log files",
             () => services.Host.Consensus.Read((_, log) => log.FileSize, 0L));
+        DiskScrubber scrubber = services.Host.Replica.Scrubber;
+        metrics.Counter("raft.scrub.passes", "Complete checks of the node's files", () => scrubber.PassCount);
+        metrics.Gauge("raft.disk.damage.found", "Files found damaged since startup", () => scrubber.DamageCount);
+        metrics.Gauge("raft.disk.damaged.files", "Damaged files that are not replaced yet",
+            () => scrubber.DamagedFiles);
         metrics.Gauge("raft.disk.free.bytes", "Free space for the data directory, if the file system reports it",
             () => DiskSpace.FreeBytes(services.Options.Directory) is >= 0 and long free ? free : null);
     }

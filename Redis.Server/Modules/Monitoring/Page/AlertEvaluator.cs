@@ -54,6 +54,12 @@ internal static class AlertEvaluator
         if (node.DiskFree >= 0 && node.DiskFree < AlertRules.MinFreeDiskBytes + (2 * node.Snapshot))
             yield return AlertRules.DiskFull.Fire(instance, ("value", Size(node.DiskFree)));
 
+        if (node.DamagedFiles > 0)
+            yield return AlertRules.FileDamaged.Fire(instance);
+
+        if (node.DamageFound > 0)
+            yield return AlertRules.DiskUnreliable.Fire(instance, ("value", Number(node.DamageFound)));
+
         double percent = node.MemoryLimit > 0 ? 100.0 * node.Memory / node.MemoryLimit : 0;
         if (percent > AlertRules.MaxMemoryPercent)
             yield return AlertRules.MemoryFull.Fire(instance, ("value", Number((long)percent)));

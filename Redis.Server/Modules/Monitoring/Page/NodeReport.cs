@@ -89,6 +89,12 @@ internal sealed record NodeReport
     /// <summary>Whether another node has different users or passwords for clients.</summary>
     public bool AccessDiffers { get; init; }
 
+    /// <summary>Damaged files that are not replaced yet.</summary>
+    public int DamagedFiles { get; init; }
+
+    /// <summary>Files found damaged since startup.</summary>
+    public long DamageFound { get; init; }
+
     /// <summary>Whether a restore is in progress or was interrupted.</summary>
     public bool IsRestoring { get; init; }
 
@@ -153,6 +159,8 @@ internal sealed record NodeReport
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
             ForeignClusters = services.Membership.ForeignClusterWarnings.Count,
             AccessDiffers = services.Access.Warning.Length > 0,
+            DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
+            DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
             ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,

@@ -1,0 +1,93 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>Replaces a running replica's damaged files from its memory. Used by the clock's thread only.</summary>
+/// <remarks>
+/// Nothing is patched in place, so a crash during a repair leaves no more damage than there was. A snapshot is taken
+/// again, and the metadata is written to a new file. For a segment, the log moves on to a new one, a snapshot covers
+/// the entries up to there, and compaction deletes the file. The repair waits for entries that are not applied yet.
+/// </remarks>
+internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
+{
+    // In milliseconds: the growing pause between attempts, and the time after which a leader lets another member lead.
+    private const long MinPause = 20;
+    private const long MaxPause = 2000;
+    private const long TransferDelay = 5000;
+
+    private volatile FileDamage[] _known = [];
+    private long _foundAt;
+    private long _nextAttemptAt;
+    private bool _hasTransferred;
+
+    public long FoundCount { get; private set; }
+
+    public int UnrepairedCount => _known.Length;
+
+    /// <summary>Reports damage that is new or gone, and takes the next step of each repair.</summary>
+    public void Tick(ReplicaFiles files, RaftLog log, long now)
+    {
+        SegmentFile[] segments = log.Segments.Damaged;
+        FileDamage? snapshot = files.Snapshots.Checksum?.Damage;
+        FileDamage? metadata = files.MetadataFile.Damage;
+        if (segments.Length == 0 && snapshot is null && metadata is null && _known.Length == 0)
+            return;
+
+        FileDamage?[] found = [.. segments.Select(segment => segment.Damage), snapshot, metadata];
+        Report([.. found.OfType<FileDamage>()], now);
+        if (_known.Length == 0 || now < _nextAttemptAt)
+            return;
+
+        _nextAttemptAt = now + Math.Clamp((now - _foundAt) / 2, MinPause, MaxPause);
+        if (metadata is not null)
+            replica.Scrubber.RunInBackground(files.MetadataFile.Rewrite);
+
+        long needed = segments.Length == 0 ? 0 : DiscardSegments(log, segments.Max(segment => segment.Sequence));
+        if (snapshot is not null || (needed > 0 && replica.Loop.AppliedIndex >= needed))
+            replica.Snapshots.TakeUnlessPaused();
+
+        // Followers that need the damaged data can get it from another leader. One transfer is enough: if all members
+        // have damage, leadership must not circulate.
+        if ((snapshot is not null || needed > 0) && !_hasTransferred && now - _foundAt > TransferDelay
+            && !replica.Snapshots.IsInProgress && replica.State.Role == RaftRole.Leader)
+        {
+            replica.Step(server => _hasTransferred = server.TransferLeadership(0));
+            if (_hasTransferred)
+                logger.LogWarning("This node cannot replace its damaged files yet, so it transfers leadership");
+        }
+    }
+
+    private void Report(FileDamage[] current, long now)
+    {
+        foreach (FileDamage damage in current.Except(_known))
+        {
+            FoundCount++;
+            (_foundAt, _nextAttemptAt, _hasTransferred) = (now, now, false);
+            logger.LogWarning(
+                "'{File}' is damaged: {Damage}. The node replaces it from memory; do not restart it until then. "
+                + "Check the disk", damage.Path, damage.Description);
+        }
+
+        foreach (FileDamage damage in _known.Except(current))
+            logger.LogWarning("The damaged file '{File}' has been replaced", damage.Path);
+
+        _known = current;
+    }
+
+    /// <summary>Frees the segments up to one, if the latest snapshot covers their entries.</summary>
+    /// <returns>0 if it does; otherwise the index that a snapshot has to reach.</returns>
+    private long DiscardSegments(RaftLog log, uint through)
+    {
+        long needed = 0;
+        replica.Step(server =>
+        {
+            long last = log.EndSegment(through);
+            if (server.CompactLog(last))
+                log.FreeUnusedSegments();
+            else
+                needed = last;
+        });
+        return needed;
+    }
+}

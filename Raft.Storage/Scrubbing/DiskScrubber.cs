@@ -1,0 +1,147 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Re-reads a replica's metadata, log and snapshot in the background, and replaces what is damaged. A running node
+/// hardly reads its files. Damage would otherwise show only at the next start, when the state in memory is gone, and
+/// after a power failure possibly on a majority at once.
+/// </summary>
+/// <remarks>
+/// A pass consists of slices, which run on the thread pool, one at a time and without the lock of consensus. Each is
+/// followed by a pause in proportion to its bytes, so the cost per second does not depend on the size of the files.
+/// Damage that an ordinary read meets is repaired in the same way, also while scrubbing is off.
+/// </remarks>
+[Experimental(LowLevelApi.Id)]
+public sealed class DiskScrubber
+{
+    /// <summary>The bytes of one slice, and also the most that a pass reads per second.</summary>
+    internal const long SliceBytes = 1024 * 1024;
+
+    // The pause after a pass is at least this multiple of the pass, so large files are read a fifth of the time.
+    private const int RestFactor = 4;
+
+    private readonly RaftReplica _replica;
+    private readonly DamageRepair _repair;
+    private readonly ILogger _logger;
+    private byte[]? _buffer;
+    private IEnumerator<long>? _pass;
+    private long? _idleSince;
+    private long _nextSliceAt;
+    private long _passBytes;
+    private volatile bool _isBusy;
+
+    internal DiskScrubber(RaftReplica replica, ILogger logger) =>
+        (_replica, _repair, _logger) = (replica, new DamageRepair(replica, logger), logger);
+
+    /// <summary>The default of <see cref="Interval"/>: 15 s.</summary>
+    public static TimeSpan DefaultInterval => TimeSpan.FromSeconds(15);
+
+    /// <summary>
+    /// The least pause between two passes; zero turns scrubbing off. A pass reads 1 MiB per second, and the pause is at
+    /// least four times as long as the pass.
+    /// </summary>
+    public TimeSpan Interval { get; set; } = DefaultInterval;
+
+    /// <summary>The number of complete passes since the start.</summary>
+    public long PassCount { get; private set; }
+
+    /// <summary>How often a file was found damaged since the start.</summary>
+    public long DamageCount => _repair.FoundCount;
+
+    /// <summary>The damaged files that are not replaced yet. While there are any, a restart may fail.</summary>
+    public int DamagedFiles => _repair.UnrepairedCount;
+
+    /// <summary>Continues repairs, and begins a slice if one is due. Called by the clock, outside a step.</summary>
+    internal void Tick(long now)
+    {
+        if (!_replica.IsStarted)
+            return;
+
+        ReplicaFiles files = _replica.Files!;
+        _repair.Tick(files, files.Log!, now);
+        if (_isBusy || Interval <= TimeSpan.Zero || now < _nextSliceAt)
+            return;
+
+        _idleSince ??= now;
+        if (_pass is not null || now - _idleSince >= Interval.TotalMilliseconds)
+            RunInBackground(RunSlice);
+    }
+
+    /// <summary>Runs I/O off the clock's thread, unless earlier work is still running.</summary>
+    internal void RunInBackground(Action work)
+    {
+        if (_isBusy)
+            return;
+
+        _isBusy = true;
+        if (_replica.Files!.Log!.Syncer.HasThread)
+            Platform.Queue(Run, work);
+        else
+            Run(work); // a simulator
+    }
+
+    private void Run(Action work)
+    {
+        try
+        {
+            work();
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or StorageException)
+        {
+            EndPass();
+            if (_replica.IsStarted)
+                _logger.LogWarning("Scrubbing is interrupted, and will be repeated: {Reason}", exception.Message);
+        }
+        catch (Exception exception)
+        {
+            _replica.Fail(exception);
+        }
+        finally
+        {
+            _isBusy = false;
+        }
+    }
+
+    private void RunSlice()
+    {
+        ReplicaFiles files = _replica.Files!;
+        files.Directory.EnsurePresent();
+        _pass ??= Pass(files, _buffer ??= new byte[RecordReader.WindowSize]).GetEnumerator();
+        if (_pass.MoveNext())
+        {
+            _passBytes += _pass.Current;
+            PauseFor(_pass.Current);
+        }
+        else
+        {
+            PassCount++;
+            EndPass();
+        }
+    }
+
+    private void PauseFor(long bytes) => _nextSliceAt = _replica.Time.Milliseconds() + (1000 * bytes / SliceBytes);
+
+    private void EndPass()
+    {
+        PauseFor(RestFactor * _passBytes);
+        _pass?.Dispose();
+        (_pass, _idleSince, _passBytes) = (null, null, 0);
+    }
+
+    /// <summary>Yields the bytes read after each slice. No file stays open in between.</summary>
+    private static IEnumerable<long> Pass(ReplicaFiles files, byte[] buffer)
+    {
+        (IDisk disk, RaftLog log) = (files.Directory.Disk, files.Log!);
+        files.MetadataFile.Scrub();
+        foreach (SegmentFile segment in log.Segments.All)
+        {
+            foreach (long bytes in new SegmentScrub(log, segment, disk, buffer).Run())
+                yield return bytes;
+        }
+
+        foreach (long bytes in files.Snapshots.Checksum?.Scrub(files.Snapshots, disk, buffer) ?? [])
+            yield return bytes;
+    }
+}

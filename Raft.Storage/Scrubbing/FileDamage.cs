@@ -1,0 +1,40 @@
+namespace Raft.Storage;
+
+/// <summary>Damage that was found in a file of a running node. Each finding is a separate instance.</summary>
+internal sealed class FileDamage(string path, string description)
+{
+    public string Path => path;
+
+    /// <summary>What is wrong, as a clause.</summary>
+    public string Description => description;
+
+    /// <summary>Opens a file by its name, as the next start would, and checks it.</summary>
+    /// <param name="disk">The file system.</param>
+    /// <param name="path">The file.</param>
+    /// <param name="check">Returns what is wrong, or null.</param>
+    /// <returns>Null if the file is intact.</returns>
+    /// <exception cref="IOException">
+    /// The file exists but cannot be opened, for example for lack of descriptors. That is no evidence of damage.
+    /// </exception>
+    public static FileDamage? Find(IDisk disk, string path, Func<IDiskFile, string?> check)
+    {
+        IDiskFile? file = null;
+        try
+        {
+            file = disk.Open(path, DiskOpen.Read);
+            return check(file) is { } description ? new FileDamage(path, description) : null;
+        }
+        catch (FileNotFoundException)
+        {
+            return new FileDamage(path, "the file is missing");
+        }
+        catch (IOException exception) when (file is not null)
+        {
+            return new FileDamage(path, exception.Message);
+        }
+        finally
+        {
+            file?.Dispose();
+        }
+    }
+}

@@ -1,0 +1,93 @@
+namespace Raft.Storage;
+
+/// <summary>
+/// The length and CRC-32C that a snapshot file had when it was stored. They are kept in memory, so that the file can be
+/// checked in slices and without knowledge of its format. A new file gets a new instance.
+/// </summary>
+internal sealed class SnapshotChecksum(string path, long length, uint crc)
+{
+    private const string Mismatch = "its content is not what was written";
+
+    private long _sentBytes;
+    private uint _sentCrc;
+
+    /// <summary>Set once the file is known to be damaged.</summary>
+    public FileDamage? Damage { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
+    /// <summary>Computes the checksum of a file that has just been loaded, and is therefore intact.</summary>
+    public static SnapshotChecksum Of(IDiskFile file)
+    {
+        byte[] buffer = new byte[64 * 1024];
+        (long length, uint crc) = (0, 0);
+        for (int count; (count = file.Read(buffer, length)) > 0; length += count)
+            crc = Crc32C.Append(crc, buffer.AsSpan(0, count));
+
+        return new SnapshotChecksum(file.Path, length, crc);
+    }
+
+    /// <summary>Reads a chunk for a follower. Once all chunks have been read, the file has been checked too.</summary>
+    /// <returns>The bytes read; 0 after an I/O error.</returns>
+    public int ReadChunk(IDiskFile file, Span<byte> buffer, long offset)
+    {
+        int count;
+        try
+        {
+            count = file.Read(buffer, offset);
+        }
+        catch (IOException exception)
+        {
+            Damage ??= new FileDamage(path, exception.Message);
+            return 0;
+        }
+
+        // Chunks may be repeated, or go to several followers. Only the bytes after the checked prefix count.
+        long end = offset + count;
+        if (offset <= _sentBytes && _sentBytes < end)
+            (_sentCrc, _sentBytes) = (Crc32C.Append(_sentCrc, buffer[(int)(_sentBytes - offset)..count]), end);
+
+        if (end > length || end < Math.Min(offset + buffer.Length, length) || (_sentBytes == length && _sentCrc != crc))
+            Damage ??= new FileDamage(path, Mismatch);
+
+        if (_sentBytes >= length)
+            (_sentCrc, _sentBytes) = (0, 0);
+
+        return count;
+    }
+
+    /// <summary>Checks the file, and yields the bytes read after each slice. It ends if the file is replaced.</summary>
+    public IEnumerable<long> Scrub(SnapshotStore store, IDisk disk, byte[] buffer)
+    {
+        // The page cache holds groups of pages, and evicts only those that lie entirely within a range.
+        const long evictionBytes = 16 * DiskScrubber.SliceBytes;
+        (long offset, uint found) = (0, 0);
+        while (offset < length && Damage is null && store.Checksum == this)
+        {
+            long start = offset;
+            FileDamage? damage = FileDamage.Find(disk, path, CheckSlice);
+            if (damage is not null && store.IsStillLatest(this))
+                Damage ??= damage;
+
+            yield return offset - start;
+        }
+
+        string? CheckSlice(IDiskFile file)
+        {
+            if (file.Length != length)
+                return $"it has {file.Length} bytes instead of {length}";
+
+            if (offset % evictionBytes == 0)
+                file.EvictFromCache(offset, evictionBytes);
+
+            long end = Math.Min(offset + DiskScrubber.SliceBytes, length);
+            for (int count; offset < end; offset += count)
+            {
+                if ((count = file.Read(buffer, offset)) == 0)
+                    return Mismatch;
+
+                found = Crc32C.Append(found, buffer.AsSpan(0, count));
+            }
+
+            return offset >= length && found != crc ? Mismatch : null;
+        }
+    }
+}
