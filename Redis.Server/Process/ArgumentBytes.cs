@@ -1,22 +1,21 @@
 namespace Redis.Server;
 
 /// <summary>
-/// The runtime gives a program's arguments as text and loses bytes that are not UTF-8. They may belong to a password,
-/// so they are read from the system again.
+/// Recovers command-line bytes that are not valid UTF-8. The runtime replaces them, but they may be part of a password.
 /// </summary>
 internal static class ArgumentBytes
 {
     private const string AsGiven = "/proc/self/cmdline";
     private const char Lost = '\uFFFD';
 
-    /// <summary>The same arguments with all their bytes, if the system has them.</summary>
+    /// <summary>The arguments with their original bytes, if the system provides them.</summary>
     public static string[] Restore(string[] arguments) =>
         arguments.Any(argument => argument.Contains(Lost)) && File.Exists(AsGiven)
             ? Last(arguments.Length, File.ReadAllBytes(AsGiven)) : arguments;
 
     /// <summary>
-    /// The last <paramref name="count"/> texts of those that each end in a zero byte; before them are the program and
-    /// the runtime's own arguments.
+    /// The last <paramref name="count"/> null-terminated strings. Those before them are the executable and the
+    /// runtime's own arguments.
     /// </summary>
     private static string[] Last(int count, ReadOnlySpan<byte> texts)
     {

@@ -7,34 +7,34 @@ using Redis.Server.Tools;
 namespace Redis.Server;
 
 /// <summary>
-/// daemonize: the node is a second process without a terminal. The first one ends when clients can connect, so that a
-/// script may go on with redis-cli; if the node does not start, it says why and has the node's exit code. The runtime
-/// cannot fork, so the second process reads the configuration again.
+/// Implements the daemonize option. The runtime cannot fork, so a launcher starts a detached child that reads the
+/// configuration again. The launcher exits once clients can connect, so that a script can continue with redis-cli. If
+/// the node fails to start, the launcher prints its log and exits with its code.
 /// </summary>
 internal static partial class Daemon
 {
-    /// <summary>Where Redis writes the process id of a daemon that has no pidfile option.</summary>
+    /// <summary>Redis's pid file for a daemon without the pidfile option.</summary>
     public const string DefaultPidFile = "/var/run/redis.pid";
 
-    /// <summary>Set in the environment of the second process.</summary>
+    /// <summary>The environment variable that marks the child.</summary>
     private const string Variable = "REDIS_RAFT_DAEMON";
 
-    /// <summary>Whether this process is the second one.</summary>
+    /// <summary>Whether this process is the detached child.</summary>
     public static bool IsThis => Environment.GetEnvironmentVariable(Variable) is { Length: > 0 };
 
     /// <summary>
-    /// Whether this process is to start another one. Not if a supervisor waits for this one: systemd, as in Redis, or
-    /// local-cluster.
+    /// Whether this process must launch a child. It does not under a supervisor that waits for it: systemd, as in
+    /// Redis, or <c>local-cluster</c>.
     /// </summary>
     public static bool IsWanted(ServerOptions options) => options.Daemonize
         && new[] { Variable, ServiceNotification.SocketVariable, LocalNode.StopWithParent }
             .All(name => string.IsNullOrEmpty(Environment.GetEnvironmentVariable(name)));
 
-    /// <summary>Starts the node and answers the exit code of this process.</summary>
-    /// <param name="arguments">Those of this process.</param>
-    /// <param name="standardInput">What it read there.</param>
-    /// <param name="errors">Where to say why the node did not start.</param>
-    /// <exception cref="ConfigurationException">An argument cannot be handed over.</exception>
+    /// <summary>Starts the child, and returns the launcher's exit code.</summary>
+    /// <param name="arguments">The launcher's arguments.</param>
+    /// <param name="standardInput">The configuration that the launcher read from standard input.</param>
+    /// <param name="errors">Receives the reason for a failed start.</param>
+    /// <exception cref="ConfigurationException">An argument cannot be passed to the child.</exception>
     public static int Launch(IReadOnlyList<string> arguments, string standardInput, TextWriter errors)
     {
         if (arguments.Any(ByteText.HasBytes))
@@ -46,7 +46,7 @@ internal static partial class Daemon
         IReadOnlyList<string> program = LocalClusterPlan.ThisProgram();
         ProcessStartInfo start = new(program[0], [.. program.Skip(1), .. arguments])
         {
-            // The runtime keeps copies of the three for good, so they must not be this process's own.
+            // The runtime keeps duplicates of the standard streams open, so the child must not inherit them.
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
@@ -70,7 +70,7 @@ internal static partial class Daemon
     }
 
     /// <summary>
-    /// In the second process: leaves the terminal, and answers the stream to the first one, which wants to see log lines
+    /// In the child: detaches from the terminal, and returns the stream on which the launcher reads log lines
     /// until <see cref="LogSink.LeaveStarter"/>. Null in any other process.
     /// </summary>
     public static Stream? Detach()

@@ -1,28 +1,26 @@
 namespace Redis.Server;
 
-/// <summary>The process's heap: how much it is used, and how to compact it.</summary>
+/// <summary>The garbage-collected heap, as <see cref="IdleCompaction"/> observes and compacts it.</summary>
 internal interface IManagedHeap
 {
-    /// <summary>A clock that never goes back.</summary>
+    /// <summary>A monotonic clock.</summary>
     TimeSpan Clock { get; }
 
-    /// <summary>Processor time used since the process began.</summary>
+    /// <summary>Processor time used since the process started.</summary>
     TimeSpan ProcessorTime { get; }
 
-    /// <summary>Bytes allocated since the process began.</summary>
+    /// <summary>Bytes allocated since the process started.</summary>
     long Allocated { get; }
 
     /// <summary>Bytes in use, garbage included.</summary>
     long Live { get; }
 
-    /// <summary>
-    /// Begins to collect garbage in the background; <see cref="Live"/> shows a little later how much there was.
-    /// </summary>
+    /// <summary>Starts a background collection. <see cref="Live"/> drops when it has finished.</summary>
     void BeginToCollect();
 
-    /// <summary>Free bytes that the process held at the last collection, and that compacting would give back.</summary>
+    /// <summary>Committed but unused bytes at the last collection, which a compaction would release.</summary>
     long Spare { get; }
 
-    /// <summary>Collects all garbage and compacts the heap; returns how long that stopped the process.</summary>
+    /// <summary>Runs a blocking, compacting collection, and returns the length of the pause.</summary>
     TimeSpan Compact();
 }

@@ -1,14 +1,12 @@
 namespace Redis.Server;
 
-/// <summary>What the process needs of a node.</summary>
+/// <summary>A node, as <see cref="NodeProcess"/> starts and stops it.</summary>
 internal interface INode : IAsyncDisposable
 {
-    /// <summary>
-    /// Ends when the node ends by itself, by SHUTDOWN or its removal from the cluster; faulted if it cannot go on.
-    /// </summary>
+    /// <summary>Completes after SHUTDOWN or the node's removal from the cluster; faults on a fatal error.</summary>
     Task Ended { get; }
 
-    /// <summary>Completes when what the disk holds has been loaded; until then data commands answer LOADING.</summary>
+    /// <summary>Completes when the stored data is loaded. Until then, data commands get LOADING.</summary>
     Task Loaded { get; }
 
     /// <summary>Opens the data directory, restores the state and listens.</summary>
@@ -16,6 +14,6 @@ internal interface INode : IAsyncDisposable
     /// <exception cref="System.Net.Sockets.SocketException">A port cannot be listened on.</exception>
     Task StartAsync();
 
-    /// <summary>Hands leadership over, finishes what is in flight and closes everything.</summary>
+    /// <summary>Transfers leadership, completes the requests in flight, and closes everything.</summary>
     Task StopAsync();
 }

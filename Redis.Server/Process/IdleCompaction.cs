@@ -1,31 +1,31 @@
 namespace Redis.Server;
 
 /// <summary>
-/// Gives back memory after a load. The garbage collector runs when something is allocated, so an idle process keeps its
-/// garbage, and the gaps between what is left. Compacting stops all threads, so it is done only while the node is idle
-/// and if the pause is short enough not to look like a failure to other nodes.
+/// Returns memory to the system after a burst of load. Only allocation triggers the garbage collector, so an idle
+/// process would keep its garbage and fragmentation. Compaction stops all threads, so it runs only while the node is
+/// idle, and only if the pause is too short for other nodes to suspect a failure.
 /// </summary>
 internal sealed class IdleCompaction : IDisposable
 {
-    /// <summary>How often it checks whether the node is idle.</summary>
+    /// <summary>The interval between checks for idleness.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Bytes that must have been allocated since the last time to make it worth while.</summary>
+    /// <summary>The allocation since the last collection below which another is not worth its cost.</summary>
     public const long Worthwhile = 16_000_000;
 
     /// <summary>The share of processor time up to which the node counts as idle.</summary>
     private const double IdleShare = 0.05;
 
     /// <summary>
-    /// If a timer is later than this, the machine is busy, and a pause lasts far longer than its work takes.
+    /// A timer that is later than this indicates an overloaded machine, on which a pause would last much longer than
+    /// predicted.
     /// </summary>
     private static readonly TimeSpan MostLateness = TimeSpan.FromMilliseconds(50);
 
     /// <summary>How many checks in a row must find the node idle.</summary>
     public const int CalmLooks = 2;
 
-    // The pause is roughly proportional to the live bytes: a millisecond for each megabyte, until one has been
-    // measured.
+    // The pause is roughly proportional to the used bytes. Until one is measured, assume 1 ms per megabyte.
     private const double FirstGuess = 1e-9;
 
     private readonly IManagedHeap _heap;
@@ -38,8 +38,8 @@ internal sealed class IdleCompaction : IDisposable
     private double _secondsAByte = FirstGuess;
     private Timer? _timer;
 
-    /// <param name="heap">What is compacted.</param>
-    /// <param name="longestPause">No compaction is begun that is likely to take longer.</param>
+    /// <param name="heap">The heap to compact.</param>
+    /// <param name="longestPause">The longest predicted pause that is acceptable.</param>
     public IdleCompaction(IManagedHeap heap, Func<TimeSpan> longestPause)
     {
         _heap = heap;
@@ -48,7 +48,7 @@ internal sealed class IdleCompaction : IDisposable
             (heap.ProcessorTime, heap.Clock, heap.Allocated, heap.Allocated);
     }
 
-    /// <summary>Begins to check by itself.</summary>
+    /// <summary>Starts the periodic checks.</summary>
     public void Start() => _timer = new Timer(_ => LookAgainAndAgain(), null, Interval, Timeout.InfiniteTimeSpan);
 
     public void Dispose() => _timer?.Dispose();
@@ -68,8 +68,8 @@ internal sealed class IdleCompaction : IDisposable
     }
 
     /// <summary>
-    /// Garbage is collected in the background, which is mostly enough. Compacting follows only if it gives back a good
-    /// part of the heap, and is short.
+    /// A background collection is usually enough. Compaction follows only if it would release a quarter of the heap
+    /// with a short pause.
     /// </summary>
     private void GiveBack()
     {
@@ -94,7 +94,7 @@ internal sealed class IdleCompaction : IDisposable
         }
         catch (ObjectDisposedException)
         {
-            // the node ends
+            // The node is stopping.
         }
     }
 

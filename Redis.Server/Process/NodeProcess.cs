@@ -7,7 +7,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server;
 
-/// <summary>The life of the process around one node: log, pid file, signals, and the exit code.</summary>
+/// <summary>The process around one node: its log, pid file, signals and exit code.</summary>
 internal sealed class NodeProcess(
     ServerOptions options, Func<ServerOptions, ILoggerFactory, LogSink, INode> create, EarlyStop earlyStop)
 {
@@ -19,7 +19,7 @@ internal sealed class NodeProcess(
     /// <summary>After a successful run: whether damaged files were set aside, and a new node is to run.</summary>
     public bool MustRestart { get; private set; }
 
-    /// <summary>Runs the node until it is told to stop or ends by itself. Answers the exit code.</summary>
+    /// <summary>Runs the node until it is stopped or fails, and returns the exit code.</summary>
     public async Task<int> RunAsync()
     {
         using Stream? starter = Daemon.Detach();
@@ -56,7 +56,7 @@ internal sealed class NodeProcess(
             await using INode node = create(options, loggers, sink);
             WrittenText.Report(options.NotUtf8, logger);
             await node.StartAsync().ConfigureAwait(false);
-            WritePidFile(logger); // by now no other process uses the directory
+            WritePidFile(logger); // only once the directory is locked
             sink.LeaveStarter();
             using IdleCompaction compaction = new(new RuntimeHeap(), () => options.Raft.ElectionTimeout / 4);
             compaction.Start();
@@ -116,13 +116,13 @@ internal sealed class NodeProcess(
     private PosixSignalRegistration StopOn(PosixSignal signal, LogSink sink, ILogger logger) =>
         PosixSignalRegistration.Create(signal, context =>
         {
-            context.Cancel = true; // the process ends by itself once the node has stopped
+            context.Cancel = true; // the process exits once the node has stopped
             if (_stopRequested.TrySetResult(signal.ToString()))
                 return;
             logger.LogWarning("Received {Signal} again, exiting now", signal);
             DeletePidFile(logger);
             sink.Dispose();
-            Environment.Exit(ExitCode.Success); // nothing that was acknowledged waits for a disk
+            Environment.Exit(ExitCode.Success); // safe: acknowledged writes are durable
         });
 
     private void WatchStandardInput() => new Thread(() =>
@@ -135,7 +135,7 @@ internal sealed class NodeProcess(
     })
     { IsBackground = true, Name = "parent watch" }.Start();
 
-    /// <summary>Like redis-server, the node goes on without the file if it cannot be written.</summary>
+    /// <summary>Like redis-server, the node continues if the file cannot be written.</summary>
     private void WritePidFile(ILogger logger)
     {
         string file = options.PidFile.Length == 0 && Daemon.IsThis ? Daemon.DefaultPidFile : options.PidFile;

@@ -4,17 +4,16 @@ using System.Text;
 namespace Redis.Server;
 
 /// <summary>
-/// Tells systemd about the state of the node (sd_notify(3), Type=notify). Does nothing without NOTIFY_SOCKET in the
-/// environment.
+/// Notifies systemd of the node's state (sd_notify(3), Type=notify). Does nothing unless NOTIFY_SOCKET is set.
 /// </summary>
 internal static class ServiceNotification
 {
     public const string SocketVariable = "NOTIFY_SOCKET";
 
-    /// <summary>The ports listen and the data is loaded.</summary>
+    /// <summary>Reports that the node is listening and has loaded its data.</summary>
     public static void Ready() => Send("READY=1\nSTATUS=Serving clients");
 
-    /// <summary>The node hands leadership over and ends.</summary>
+    /// <summary>Reports that the node is shutting down.</summary>
     public static void Stopping() => Send("STOPPING=1\nSTATUS=Stopping");
 
     private static void Send(string message)
@@ -31,7 +30,7 @@ internal static class ServiceNotification
         }
         catch (SocketException)
         {
-            // Nobody listens any more. Like sd_notify, the service goes on.
+            // As with sd_notify, a missing listener is no error.
         }
     }
 }

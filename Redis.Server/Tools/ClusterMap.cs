@@ -4,22 +4,22 @@ using Raft.Storage;
 namespace Redis.Server.Tools;
 
 /// <summary>A group as CLUSTER NODES shows it.</summary>
-/// <param name="Id">Its cluster id.</param>
-/// <param name="Nodes">Ids and addresses, the leader first if there is one.</param>
-/// <param name="Slots">Such as 0-8191, or [42->-…] for one that is on its way.</param>
+/// <param name="Id">The group's cluster id.</param>
+/// <param name="Nodes">Node ids and addresses; the leader is first, if there is one.</param>
+/// <param name="Slots">Slot ranges such as 0-8191, and markers such as [42->-…] for migrating slots.</param>
 internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string Address)> Nodes,
     IReadOnlyList<string> Slots)
 {
-    /// <summary>Whether keys of some slot are in two groups.</summary>
+    /// <summary>Whether a slot is migrating to or from this group.</summary>
     public bool IsMoving => Slots.Any(slot => slot[0] == '[');
 
     public IReadOnlyList<string> Addresses => [.. Nodes.Select(node => node.Address)];
 
-    /// <summary>The group with other slots.</summary>
+    /// <summary>Converts to a <see cref="ShardGroup"/> with the given slots.</summary>
     public ShardGroup With(IReadOnlyList<SlotRange> ranges) =>
         new(Id, ranges, [.. Nodes.Select(node => new ShardNode(node.Id, node.Address))]);
 
-    /// <summary>All of them, with the one that was asked first.</summary>
+    /// <summary>Parses the reply to CLUSTER NODES. The replying node's group comes first.</summary>
     public static IReadOnlyList<MappedGroup> Parse(string text, out bool isFromLeader)
     {
         string[][] lines = [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
@@ -39,19 +39,17 @@ internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string A
     }
 }
 
-/// <summary>All groups of a cluster, each as its own leader describes it.</summary>
+/// <summary>Discovers all groups of a cluster, each as its own leader describes it.</summary>
 internal static class ClusterMap
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>
-    /// Asks for all groups, in the order of their ids. One to which no other gives a slot need not answer.
-    /// </summary>
-    /// <param name="access">How to log in.</param>
-    /// <param name="known">Some nodes of a group, and perhaps of others that it does not know yet.</param>
-    /// <exception cref="IOException">A group has no leader, or its nodes do not answer; the message says why.</exception>
+    /// <summary>Returns all groups, ordered by id. A group without slots is omitted if it does not reply.</summary>
+    /// <param name="access">The credentials for all nodes.</param>
+    /// <param name="known">Seed addresses for each of one or more groups, which need not be linked yet.</param>
+    /// <exception cref="IOException">A group has no leader, or its nodes do not reply.</exception>
     public static IReadOnlyList<MappedGroup> Ask(NodeAccess access,
         params IReadOnlyList<IReadOnlyList<string>> known)
     {
@@ -89,7 +87,7 @@ internal static class ClusterMap
     public static MappedGroup AskGroup(NodeAccess access, IReadOnlyList<string> addresses) =>
         AskLeader(access, new MappedGroup("", [.. addresses.Select(address => ("", address))], []), Patience)[0];
 
-    /// <summary>What the leader of a group says, its own group first.</summary>
+    /// <summary>Returns the leader's view of all groups, its own first.</summary>
     private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, MappedGroup known, TimeSpan patience)
     {
         long start = Stopwatch.GetTimestamp();
@@ -113,8 +111,8 @@ internal static class ClusterMap
                         return all;
 
                     trouble = $"{address} knows no leader of its group";
-                    if (all.Count > 0) // a node that has just joined knows nobody
-                        candidates = all[0].Addresses; // the rest is asked first: this one may be cut off
+                    if (all.Count > 0) // a node that has just joined knows no members yet
+                        candidates = all[0].Addresses; // try the other nodes too: this one may be partitioned
                 }
                 catch (IOException exception)
                 {

@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// status: asks a node for the members of its group, then each member for itself, and shows them on one screen. Lag is
-/// counted in log entries behind the leader.
+/// The subcommand <c>status</c>: gets the members of a group from one node, and then queries each of them. Lag is
+/// counted in log entries.
 /// </summary>
 internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 {
@@ -44,7 +44,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         });
     }
 
-    /// <summary>--can-stop: whether the node that was named can be stopped now.</summary>
+    /// <summary>--can-stop: whether the given node can be stopped now without an outage.</summary>
     private bool CanStop(TextWriter output)
     {
         if (AskFirst(output, json: false) is not { } asked)
@@ -72,7 +72,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         }
     }
 
-    /// <summary>INFO raft of the node that was named; null, after writing the reason, if there is none.</summary>
+    /// <summary>INFO raft of the given node. If it cannot be read, prints the reason and returns null.</summary>
     private RaftInfo? AskFirst(TextWriter output, bool json)
     {
         RaftInfo? asked = RaftInfo.Ask(host, port, AnswerLimit, access, out string refusal);
@@ -90,7 +90,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private IEnumerable<MemberStatus> AskOthers(RaftInfo asked) =>
         asked.Members.Select(member => Ask(member, asked.Field("raft_dbid")));
 
-    /// <summary>Whether there is a leader.</summary>
+    /// <summary>Prints the status, and returns whether there is a leader.</summary>
     private bool Show(TextWriter output, bool json)
     {
         if (AskFirst(output, json) is not { } asked)
@@ -120,8 +120,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     /// <summary>
-    /// The member that says that it leads in the latest term: an earlier leader that is cut off may not know yet. If
-    /// the leader cannot be reached from here, as behind a forwarded port, a follower's word counts. 0: none.
+    /// The id of the leader in the highest term, or 0. A partitioned leader of an earlier term may still claim to lead.
+    /// If the leader is unreachable from here, as behind a forwarded port, the seed node's report counts.
     /// </summary>
     private static long LeaderOf(RaftInfo asked, List<MemberStatus> members)
     {
@@ -133,12 +133,12 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 
     private static void ShowJson(TextWriter output, List<MemberStatus> members, long leader, long lastIndex)
     {
-        // Not by Add<T>, which a program that is compiled ahead has not.
+        // JsonArray.Add&lt;T&gt; needs reflection, which the native AOT build lacks.
         JsonArray rows = new([.. members.Select(member => (JsonNode)member.ToJson(member.Id == leader, lastIndex))]);
         output.WriteLine(rows.ToJsonString(Indented));
     }
 
-    /// <summary>A line for each group, if several share the slots.</summary>
+    /// <summary>Prints a line for each group of a sharded cluster.</summary>
     private void ShowGroups(TextWriter output)
     {
         IReadOnlyList<GroupStatus> groups = GroupStatus.Ask(host, port, access, AnswerLimit);

@@ -3,13 +3,13 @@ using Raft.Storage;
 
 namespace Redis.Server.Tools;
 
-/// <summary>One line of status where several groups share the slots.</summary>
+/// <summary>A group's line in the output of <c>status</c> for a sharded cluster.</summary>
 /// <param name="Id">The group's cluster id.</param>
-/// <param name="Leader">host:port; empty: none of its nodes leads, or can be reached.</param>
-/// <param name="Nodes">How many it has.</param>
-/// <param name="Slots">How many it serves.</param>
-/// <param name="Leaving">How many of these are on their way to another group.</param>
-/// <param name="Keys">How many it holds.</param>
+/// <param name="Leader">The leader's address; empty if there is no reachable leader.</param>
+/// <param name="Nodes">The number of members.</param>
+/// <param name="Slots">The number of slots that the group serves.</param>
+/// <param name="Leaving">The number of those slots that are migrating to another group.</param>
+/// <param name="Keys">The number of keys.</param>
 internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slots, int Leaving, long Keys)
 {
     public static string Headings { get; } = $"{"group",-32} {"leader",-22} {"nodes",5} {"slots",6} {"leaving",8} {"keys",12}";
@@ -18,7 +18,7 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
         ? $"{Id,-32} {"none answers",-22} {Nodes,5} {Slots,6}"
         : $"{Id,-32} {Leader,-22} {Nodes,5} {Slots,6} {Leaving,8} {Keys,12}";
 
-    /// <summary>All groups that a node knows; none where there is only its own.</summary>
+    /// <summary>Queries all groups that a node knows; empty if its group is alone.</summary>
     public static IReadOnlyList<GroupStatus> Ask(string host, int port, NodeAccess access, TimeSpan limit)
     {
         IReadOnlyList<IGrouping<string, string[]>> groups = NodesAt(host, port, access, limit);
@@ -45,7 +45,7 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
         return new GroupStatus(id, "", nodes.Count, CountOf(SlotsOf(nodes)), 0, 0);
     }
 
-    /// <summary>The words of each line of CLUSTER NODES, by group.</summary>
+    /// <summary>The fields of each line of CLUSTER NODES, by group id.</summary>
     private static IReadOnlyList<IGrouping<string, string[]>> NodesAt(string host, int port, NodeAccess access,
         TimeSpan limit) =>
     [
@@ -58,7 +58,7 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
         long.TryParse(Call(host, port, access, limit, "DBSIZE"), NumberStyles.None, CultureInfo.InvariantCulture,
             out long keys) ? keys : 0;
 
-    /// <summary>A reply's text; empty when there is none.</summary>
+    /// <summary>The reply's text; empty after an error or a timeout.</summary>
     private static string Call(string host, int port, NodeAccess access, TimeSpan limit,
         params IReadOnlyList<string> words)
     {

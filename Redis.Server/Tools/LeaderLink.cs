@@ -3,9 +3,9 @@ using Raft.Storage;
 
 namespace Redis.Server.Tools;
 
-/// <summary>A connection to the leader of one group. If the leader changes, it finds the new one.</summary>
-/// <param name="access">How to log in.</param>
-/// <param name="addresses">Of some of its nodes.</param>
+/// <summary>A connection to the leader of one group, which follows redirections and leader changes.</summary>
+/// <param name="access">The credentials for all nodes.</param>
+/// <param name="addresses">The addresses of one or more of the group's nodes.</param>
 internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addresses) : IDisposable
 {
     private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(15);
@@ -14,22 +14,23 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     private RespClient? _connection;
     private int _next;
 
-    /// <summary>How long it looks for a leader.</summary>
+    /// <summary>How long a call keeps looking for a leader.</summary>
     public TimeSpan Patience { get; set; } = TimeSpan.FromSeconds(60);
 
-    /// <summary>Where the nodes are that may lead.</summary>
+    /// <summary>The nodes to try when the leader is unknown.</summary>
     public IReadOnlyList<string> Addresses { get; set; } = addresses;
 
-    /// <summary>The node that was asked last.</summary>
+    /// <summary>The node that received the last request.</summary>
     public string Address { get; private set; } = addresses[0];
 
     /// <inheritdoc cref="Call(ReadOnlyMemory{byte})"/>
     public RespReply Call(params IReadOnlyList<string> words) => Call(RespClient.Request(words));
 
     /// <summary>
-    /// The leader's reply, which may be an error about the request itself. The request may arrive twice.
+    /// Returns the leader's reply, which may be an error. The request must be idempotent, because it is retried after a
+    /// lost connection.
     /// </summary>
-    /// <exception cref="IOException">No leader has answered in time; the message says what did.</exception>
+    /// <exception cref="IOException">No leader has replied in time; the message has the last failure.</exception>
     public RespReply Call(ReadOnlyMemory<byte> request)
     {
         long start = Stopwatch.GetTimestamp();
@@ -53,7 +54,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                 }
                 else
                 {
-                    Leave(Addresses[_next++ % Addresses.Count]); // it may be cut off from others that have a leader
+                    Leave(Addresses[_next++ % Addresses.Count]); // it may be partitioned from the leader
                 }
             }
             catch (IOException exception)

@@ -3,8 +3,8 @@ using System.Globalization;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// local-cluster: a whole cluster, or several that share the slots, on this machine for trying things out. Starts the
-/// nodes as processes, forms the cluster (or finds it as it was left), then follows it until Ctrl-C.
+/// The subcommand <c>local-cluster</c>: starts the nodes of one or more groups as processes on this machine, forms the
+/// cluster unless it exists from an earlier run, and reports changes until Ctrl-C.
 /// </summary>
 internal sealed class LocalCluster : IDisposable
 {
@@ -86,7 +86,7 @@ internal sealed class LocalCluster : IDisposable
             foreach (LocalNode node in group.Nodes)
             {
                 RaftInfo? info = node.Ask();
-                changes.Observe(node.Number, info); // the table has told it already
+                changes.Observe(node.Number, info); // records what the table shows
                 _output.WriteLine($"{node.Number,-5} {node.Port,-6} {info?.Role ?? "?",-9} {node.ProcessId,-8} {node.Directory}");
             }
         }
@@ -108,7 +108,7 @@ internal sealed class LocalCluster : IDisposable
         _output.Flush();
     }
 
-    /// <summary>Reports changes until it is stopped.</summary>
+    /// <summary>Reports exits and leader changes until the cluster is stopped.</summary>
     private void Follow()
     {
         HashSet<LocalNode> gone = [];
@@ -121,7 +121,7 @@ internal sealed class LocalCluster : IDisposable
                     Tell($"node {node.Number} (pid {node.ProcessId}) ended with exit code {node.ExitCode}; start it again with");
                     _output.WriteLine($"         {LocalNode.CommandLine(plan, node.Number)}");
                 }
-                // A node that somebody started again by hand answers on the same port.
+                // A node that was restarted by hand replies on the same port.
                 RaftInfo? info = RaftInfo.Ask(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
                 if (changes.Observe(node.Number, info) is { } change)
                     Tell(change);

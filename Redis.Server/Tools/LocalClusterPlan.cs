@@ -4,35 +4,33 @@ using System.Net.Sockets;
 
 namespace Redis.Server.Tools;
 
-/// <summary>The arguments of local-cluster: how many nodes in a group, where, and the options that each gets.</summary>
+/// <summary>The layout of a local cluster: its nodes, ports, directories and server options.</summary>
 internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directory, IReadOnlyList<string> NodeOptions,
     string Password)
 {
     public const string Host = "127.0.0.1";
 
-    /// <summary>How this process logs in to its nodes.</summary>
+    /// <summary>The credentials with which this process connects to the nodes.</summary>
     public NodeAccess Access { get; private init; } = NodeAccess.Plain;
 
-    /// <summary>
-    /// The options with which redis-cli and redis-benchmark log in; begins with a space, or is empty.
-    /// </summary>
+    /// <summary>The matching options for redis-cli and redis-benchmark, each preceded by a space.</summary>
     public string ToolOptions { get; private init; } = "";
 
-    /// <summary>Whether the nodes speak TLS, and nothing else.</summary>
+    /// <summary>Whether the nodes accept only TLS.</summary>
     private bool IsSecure => Access.Tls is not null;
 
     /// <summary>
-    /// The files of the tls-* options. A relative path is relative to the current directory, not to the nodes' own.
+    /// The tls-* options with absolute paths, because each node would resolve a relative one against its own directory.
     /// </summary>
     private IReadOnlyList<string> FullPaths { get; init; } = [];
 
     /// <summary>Metrics port of the first node; the others follow, as with <see cref="FirstPort"/>. 0: none.</summary>
     public int MetricsPort { get; init; }
 
-    /// <summary>How many clusters share the slots.</summary>
+    /// <summary>The number of groups that share the slots.</summary>
     public int Groups { get; private init; } = 1;
 
-    /// <summary>The plan of each group; they have consecutive ports, and directories side by side.</summary>
+    /// <summary>The plan of each group. Groups have consecutive ports and sibling directories.</summary>
     public IReadOnlyList<LocalClusterPlan> EachGroup =>
         Groups == 1 ? [this] : [.. Enumerable.Range(0, Groups).Select(PlanOf)];
 
@@ -182,7 +180,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         .. FullPaths,
     ];
 
-    /// <summary>This executable, and what the runtime needs before its arguments.</summary>
+    /// <summary>The command that starts this program: its executable, or dotnet and its assembly.</summary>
     public static IReadOnlyList<string> ThisProgram()
     {
         string program = Environment.ProcessPath!;
@@ -195,7 +193,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         try
         {
             using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-            // Lets the test pass while old connections are closing, and fail if somebody listens.
+            // With SO_REUSEADDR, connections in TIME_WAIT do not count as a listener. On Windows it would ignore
+            // listeners too.
             probe.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress,
                 !OperatingSystem.IsWindows());
             probe.Bind(new IPEndPoint(IPAddress.Loopback, port));

@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace Redis.Server.Tools;
 
-/// <summary>A node of local-cluster: a process of this executable that ends when this process does.</summary>
+/// <summary>A node of <c>local-cluster</c>: a child process that exits when this process does.</summary>
 internal sealed class LocalNode : IDisposable
 {
     /// <summary>The environment variable that makes a node stop when its standard input is closed.</summary>
@@ -38,7 +38,7 @@ internal sealed class LocalNode : IDisposable
     {
         ProcessStartInfo start = new(plan.Program[0], [.. plan.Program.Skip(1), .. plan.ArgumentsOf(number)])
         {
-            RedirectStandardInput = true, // the node stops when this closes, however this process ends
+            RedirectStandardInput = true, // closed even if this process is killed
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
@@ -46,19 +46,19 @@ internal sealed class LocalNode : IDisposable
         return new LocalNode(plan, number, Process.Start(start)!);
     }
 
-    /// <summary>The command that starts this node by hand, for a shell.</summary>
+    /// <summary>The shell command that starts this node by hand.</summary>
     public static string CommandLine(LocalClusterPlan plan, int number) =>
         string.Join(' ', plan.Program.Concat(plan.ArgumentsOf(number)).Select(Words.Quote));
 
-    /// <summary>INFO raft, or null when it does not answer.</summary>
+    /// <summary>INFO raft; null if the node does not reply.</summary>
     public RaftInfo? Ask() => HasExited
         ? null : RaftInfo.Ask(LocalClusterPlan.Host, Port, TimeSpan.FromSeconds(1), _access);
 
-    /// <summary>A connection for commands, authenticated.</summary>
-    /// <exception cref="IOException">The node does not answer.</exception>
+    /// <summary>Opens an authenticated connection.</summary>
+    /// <exception cref="IOException">The node does not reply.</exception>
     public RespClient Connect(TimeSpan timeout) => _access.Connect(LocalClusterPlan.Host, Port, timeout);
 
-    /// <summary>Why it ended: what it printed, else the end of its log.</summary>
+    /// <summary>The reason why the node exited: its last output, or else the end of its log.</summary>
     public string LastWords()
     {
         _process.WaitForExit(); // waits for the rest of its output
@@ -79,11 +79,11 @@ internal sealed class LocalNode : IDisposable
         }
         catch (IOException)
         {
-            // It has ended already.
+            // The process has exited already.
         }
     }
 
-    /// <summary>False when it had to be killed.</summary>
+    /// <summary>Waits for the process, and kills it after the timeout. False if it was killed.</summary>
     public bool WaitForExit(TimeSpan limit)
     {
         if (_process.WaitForExit(limit))

@@ -3,23 +3,23 @@ using System.Text.Json.Nodes;
 
 namespace Redis.Server.Tools;
 
-/// <summary>One row of status: a member as its group names it, and what answered at its address.</summary>
+/// <summary>A row of <c>status</c>: a configured member, and the reply from its address.</summary>
 /// <param name="Id">Node id.</param>
 /// <param name="Address">host:port.</param>
-/// <param name="IsVoting">As the node says that was asked first.</param>
-/// <param name="Info">The member's own words; null when it did not answer.</param>
-/// <param name="Trouble">Why there are none; empty when there are.</param>
+/// <param name="IsVoting">Whether it is a voter, according to the node that was queried first.</param>
+/// <param name="Info">The member's INFO raft; null if it did not reply.</param>
+/// <param name="Trouble">The reason why <paramref name="Info"/> is null; otherwise empty.</param>
 internal sealed record MemberStatus(long Id, string Address, bool IsVoting, RaftInfo? Info, string Trouble)
 {
     /// <summary>The headings of the table.</summary>
     public static string Headings { get; } = $"{"node",-5} {"address",-22} {"role",-10} {"vote",-5} "
         + $"{"applied",10} {"behind",8} {"log",10} {"snapshot",10} {"fsync avg",10} {"disk free",10}";
 
-    /// <summary>Checks who answers: the node at an address need not be the member that is expected there.</summary>
-    /// <param name="member">Who is expected.</param>
-    /// <param name="clusterId">Of which cluster.</param>
-    /// <param name="answer">What was said there, if anything.</param>
-    /// <param name="refusal">The error that came instead.</param>
+    /// <summary>Creates a row. The node at the member's address may turn out to be a different one.</summary>
+    /// <param name="member">The expected member.</param>
+    /// <param name="clusterId">The expected cluster.</param>
+    /// <param name="answer">The reply, if there was one.</param>
+    /// <param name="refusal">The error reply, if there was one.</param>
     public static MemberStatus Of(RaftMember member, string clusterId, RaftInfo? answer, string refusal)
     {
         long id = long.Parse(member.Id, CultureInfo.InvariantCulture);

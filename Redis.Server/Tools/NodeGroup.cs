@@ -2,9 +2,7 @@ using System.Diagnostics;
 
 namespace Redis.Server.Tools;
 
-/// <summary>
-/// The processes of one cluster on this machine: started, formed into a cluster (or found as they were left), stopped.
-/// </summary>
+/// <summary>The processes of one group on this machine: starts them, forms the group, and stops them.</summary>
 internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, CancellationToken cancelled) : IDisposable
 {
     private static readonly TimeSpan StartLimit = TimeSpan.FromSeconds(60);
@@ -14,11 +12,11 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
 
     public IReadOnlyList<LocalNode> Nodes => _nodes;
 
-    /// <summary>The node that leads now, or null.</summary>
+    /// <summary>The current leader, or null.</summary>
     public LocalNode? Leader => _nodes.Find(n => n.Ask() is { IsLeader: true });
 
-    /// <summary>Starts all processes and waits until they answer.</summary>
-    /// <exception cref="IOException">A node ended, or did not answer in time.</exception>
+    /// <summary>Starts all processes and waits until they reply.</summary>
+    /// <exception cref="IOException">A node has exited, or did not reply in time.</exception>
     public void Start()
     {
         for (int number = 1; number <= plan.Nodes; number++)
@@ -30,10 +28,8 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         }
     }
 
-    /// <summary>
-    /// Makes the nodes one cluster. After a restart they know it by themselves; only a node without data joins.
-    /// </summary>
-    /// <exception cref="IOException">A node refused, or it took too long.</exception>
+    /// <summary>Bootstraps the group and joins the nodes that have no data. Restarted members need nothing.</summary>
+    /// <exception cref="IOException">A node replied with an error, or the group did not form in time.</exception>
     public void Form()
     {
         LocalNode? member = _nodes.Find(n => n.Ask() is { IsUninitialized: false });
@@ -55,7 +51,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
             Command(node, "RAFT.CLUSTER", "JOIN", $"{LocalClusterPlan.Host}:{member.Port}");
             progress.WriteLine($"  node {node.Number} joined");
         }
-        // A node that has just joined votes only once it has caught up; before that the cluster survives no failure.
+        // A new node becomes a voter only when it has caught up. Until then the group tolerates no failure.
         WaitFor("all nodes to vote",
             () => _nodes.TrueForAll(n => n.Ask() is { IsSettled: true } info
                 && info.Number("raft_num_voting_nodes") >= plan.Nodes));

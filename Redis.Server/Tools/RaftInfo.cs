@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Redis.Server.Tools;
 
-/// <summary>What INFO raft says about a node, read by name.</summary>
+/// <summary>The fields of a node's INFO reply.</summary>
 internal sealed class RaftInfo
 {
     private readonly Dictionary<string, string> _fields = new(StringComparer.Ordinal);
@@ -40,10 +40,10 @@ internal sealed class RaftInfo
 
     public bool IsVoting => Field("raft_is_voting") == "yes";
 
-    /// <summary>It is never to vote.</summary>
+    /// <summary>Whether the node is a learner, which is never promoted to a voter.</summary>
     public bool IsLearner => Field("raft_is_learner") == "yes";
 
-    /// <summary>A member that knows its leader.</summary>
+    /// <summary>Whether the node is a member and knows its leader.</summary>
     public bool IsSettled => State == "up" && LeaderId > 0;
 
     public string Field(string name) => _fields.GetValueOrDefault(name, "");
@@ -52,11 +52,11 @@ internal sealed class RaftInfo
         long.TryParse(Field(name), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number)
             ? number : 0;
 
-    /// <summary>Asks a node; null if it does not answer in time, or is not a node.</summary>
+    /// <summary>Queries INFO raft; null if there is no reply in time, or the server is not a node.</summary>
     public static RaftInfo? Ask(string host, int port, TimeSpan timeout, NodeAccess? access = null) =>
         Ask(host, port, timeout, access ?? NodeAccess.Plain, out _);
 
-    /// <summary>The same, and the error with which a node refused to tell; empty if there was none.</summary>
+    /// <summary>Queries INFO raft, and also returns the node's error reply, or an empty string.</summary>
     public static RaftInfo? Ask(string host, int port, TimeSpan timeout, NodeAccess access, out string refusal)
     {
         refusal = "";
@@ -72,7 +72,7 @@ internal sealed class RaftInfo
             refusal = e.Answer;
             return null;
         }
-        catch (Exception e) when (e is IOException or FormatException) // no node of this kind answers there
+        catch (Exception e) when (e is IOException or FormatException) // unreachable, or not a node
         {
             return null;
         }

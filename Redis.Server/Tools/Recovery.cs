@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// recover: makes a new cluster of one node from what a survivor's disk holds, when the majority is lost for good. It
-/// works on a copy; the survivor's own files are put aside unchanged.
+/// The subcommand <c>recover</c>: bootstraps a new single-node cluster from a survivor's data, after the majority is
+/// lost permanently. It works on a copy, and moves the original files unchanged to a subdirectory.
 /// </summary>
 internal sealed class Recovery(ServerOptions options, string[] arguments, ToolContext context)
 {
@@ -40,7 +40,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     {
         try
         {
-            // fails if a node runs on it
+            // Locks the directory, which fails if a node is running on it.
             using DataDirectory directory = DataDirectory.Open(options.Directory, new PosixDisk());
             return await RunAsync(directory, isConfirmed).ConfigureAwait(false);
         }
@@ -127,7 +127,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         return context.Input.ReadLine()?.Trim() == "recover";
     }
 
-    /// <summary>Restores a node from the copy, without connections to others.</summary>
+    /// <summary>Loads the copy into an isolated node.</summary>
     private async Task<IIsolatedNode> OpenAsync(IEnumerable<string> nodeArguments)
     {
         IIsolatedNode node = context.CreateIsolatedNode(
@@ -144,7 +144,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         }
     }
 
-    /// <summary>Begins a new cluster from the snapshot, as from a file of Redis.</summary>
+    /// <summary>Bootstraps a new cluster from the snapshot alone, as from a Redis's RDB file.</summary>
     private async Task<string> BeginAnewAsync(string address)
     {
         foreach (string file in FilesIn(_scratch))
@@ -157,7 +157,9 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         return await node.BootstrapAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Puts the new files in the place of the old ones, which are moved to a directory beside them.</summary>
+    /// <summary>
+    /// Moves the old files to a subdirectory, whose path it returns, and the new files into their place.
+    /// </summary>
     private string Replace(string oldClusterId)
     {
         string aside = Path.Combine(options.Directory, $"before-recovery-{oldClusterId[..8]}");

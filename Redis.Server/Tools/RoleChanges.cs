@@ -1,6 +1,6 @@
 namespace Redis.Server.Tools;
 
-/// <summary>Watches the nodes of a cluster and describes what has changed.</summary>
+/// <summary>Detects changes of leader and of reachability among the nodes of a group.</summary>
 internal sealed class RoleChanges
 {
     private readonly Dictionary<int, int> _ports;
@@ -14,7 +14,7 @@ internal sealed class RoleChanges
     }
 
     /// <summary>
-    /// Describes what has changed since the last look at a node (null: it did not answer); null if nothing has.
+    /// Records a node's INFO, which is null if it did not reply. Returns a description of what has changed, or null.
     /// </summary>
     public string? Observe(int node, RaftInfo? info)
     {

@@ -5,15 +5,15 @@ using System.Text;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>What the beginning of a backup tells.</summary>
-/// <param name="Contents">Its description.</param>
+/// <summary>The facts about a backup that can be read without reading all of it.</summary>
+/// <param name="Contents">The manifest.</param>
 /// <param name="HasKeys">Whether any group has a key.</param>
-/// <param name="Origins">Ids of the groups whose backups its cluster was restored from.</param>
+/// <param name="Origins">The ids of the groups whose backups this cluster was restored from.</param>
 internal sealed record BackupSummary(BackupContents Contents, bool HasKeys, IReadOnlyList<string> Origins);
 
 /// <summary>
-/// A backup as one stream of bytes: a tar archive of its description (<see cref="BackupContents"/>), an RDB file for
-/// each group, and the SHA-256 of all bytes before that. It is written and read sequentially, so it can be piped.
+/// The format of a backup: a tar archive of a manifest (<see cref="BackupContents"/>), an RDB file for each group, and
+/// the SHA-256 of all preceding bytes. It is written and read sequentially, so it can be piped.
 /// </summary>
 /// <remarks>Release 0.2.0 wrote no SHA-256. It stops reading after the last RDB file, so it restores these too.</remarks>
 internal static class BackupArchive
@@ -29,8 +29,8 @@ internal static class BackupArchive
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     /// <param name="output">The destination.</param>
-    /// <param name="contents">The description.</param>
-    /// <param name="files">Of each group, with the size that the description gives.</param>
+    /// <param name="contents">The manifest.</param>
+    /// <param name="files">The RDB file of each group, of the size that the manifest states.</param>
     public static void Write(Stream output, BackupContents contents, IReadOnlyList<Stream> files)
     {
         using HashingStream hashed = new(output);
@@ -53,11 +53,11 @@ internal static class BackupArchive
         });
     }
 
-    /// <summary>Reads it to its end, and checks that it is whole.</summary>
+    /// <summary>Reads a whole backup and verifies its checksums.</summary>
     /// <param name="input">The source.</param>
-    /// <param name="begin">Gets the description, which is not checked yet, before the first group.</param>
-    /// <param name="take">Takes the next piece of a group's file.</param>
-    /// <exception cref="InvalidDataException">Something is missing or damaged.</exception>
+    /// <param name="begin">Receives the manifest, which is not verified yet, before the first group.</param>
+    /// <param name="take">Receives each chunk of each group's file.</param>
+    /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public static BackupContents Read(Stream input, Action<BackupContents>? begin = null,
         Action<BackedUpGroup, ReadOnlyMemory<byte>>? take = null)
     {
@@ -80,7 +80,7 @@ internal static class BackupArchive
     }
 
     /// <summary>Reads no more than the first key. A stream that can seek is also checked for truncation.</summary>
-    /// <exception cref="InvalidDataException">Something is missing or damaged.</exception>
+    /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public static BackupSummary ReadSummary(Stream input)
     {
         try
@@ -146,7 +146,7 @@ internal static class BackupArchive
         return tail;
     }
 
-    /// <summary>A hash that is there is checked even if it was not announced: the announcement may be damaged.</summary>
+    /// <summary>Verifies the hash even if the manifest announces none, because the manifest may be corrupt.</summary>
     private static void CheckHash(TarReader archive, HashingStream hashed, Stream input, bool isAnnounced)
     {
         try
@@ -210,7 +210,7 @@ internal static class BackupArchive
         return BackupContents.Parse(json);
     }
 
-    /// <summary>An RDB file ends with a checksum of all before it.</summary>
+    /// <summary>Reads a group's RDB file and verifies the CRC-64 at its end.</summary>
     private static void Read(Stream file, BackedUpGroup group, Action<BackedUpGroup, ReadOnlyMemory<byte>>? take)
     {
         byte[] piece = new byte[Math.Min(PieceSize, group.Size)];
@@ -220,7 +220,7 @@ internal static class BackupArchive
         {
             int count = (int)Math.Min(left, piece.Length);
             if (left > count && left - count <= ChecksumLength)
-                count -= ChecksumLength; // it is in one piece, behind something else
+                count -= ChecksumLength; // the last chunk must hold the whole CRC, and some data
 
             file.ReadExactly(piece, 0, count);
             left -= count;
@@ -228,7 +228,7 @@ internal static class BackupArchive
             checksum = Crc64.Update(checksum, piece.AsSpan(0, summed));
             bool isIntact = left > 0
                 || (count > ChecksumLength && BinaryPrimitives.ReadUInt64LittleEndian(piece.AsSpan(summed)) == checksum
-                    && checksum != 0); // that of zeros, which a disk may have in the place of what was written
+                    && checksum != 0); // a zero-filled file would otherwise pass
             if (!isIntact)
             {
                 throw new InvalidDataException($"the file of group {group.Id} is damaged");

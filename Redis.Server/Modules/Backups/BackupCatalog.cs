@@ -53,11 +53,11 @@ internal sealed class BackupCatalog
         }
     }
 
-    /// <summary>The newest backup of the cluster that the operator must mean; null if there is none.</summary>
-    /// <param name="clusterId">The beginning of the id of one of its groups; empty: any.</param>
-    /// <param name="targetGroups">Asks for the ids of the groups that are restored into.</param>
-    /// <param name="output">Gets a line for what is skipped.</param>
-    /// <exception cref="IOException">The choice is the operator's; the message says between what.</exception>
+    /// <summary>Selects the newest backup of the cluster that the operator must mean; null if there is none.</summary>
+    /// <param name="clusterId">A prefix of the id of one of its groups; empty for any.</param>
+    /// <param name="targetGroups">Returns the ids of the groups that are restored into.</param>
+    /// <param name="output">Receives a line for each skipped cluster or backup.</param>
+    /// <exception cref="IOException">The choice is ambiguous; the message lists the candidates.</exception>
     public string? Choose(string clusterId, Func<IEnumerable<string>> targetGroups, Action<string> output)
     {
         List<Cluster> candidates = _clusters.FindAll(cluster => cluster.Finished.Any()
@@ -95,9 +95,9 @@ internal sealed class BackupCatalog
     /// never counts, and stays while it is among the newest, because another process may be writing it.
     /// </summary>
     /// <param name="written">The backup that was just checked. It stays, even if others are dated later.</param>
-    /// <param name="contents">Its description.</param>
+    /// <param name="contents">Its manifest.</param>
     /// <param name="keep">At least 1.</param>
-    /// <param name="output">Gets a line for what cannot be deleted.</param>
+    /// <param name="output">Receives a line for each file that cannot be deleted.</param>
     public void Prune(string written, BackupContents contents, int keep, Action<string> output)
     {
         Cluster own = Merge(contents.Groups.Select(group => group.ShortId));
@@ -123,7 +123,7 @@ internal sealed class BackupCatalog
             }
         }
 
-        // Markers of backups that never arrived, unless one may still be on its way.
+        // Delete markers without a backup, unless they are recent enough for an upload in progress.
         string oldest = own.Backups.LastOrDefault()?.Name ?? written;
         foreach (string name in _markers.Select(marker => marker[..^BackupName.Unfinished.Length]))
         {
@@ -137,7 +137,7 @@ internal sealed class BackupCatalog
 
     private static Cluster ChooseAmong(List<Cluster> clusters, Func<IEnumerable<string>> targetGroups)
     {
-        // A cluster that replaces a lost one backs itself up before anybody has restored it.
+        // A replacement cluster backs up its empty state before it is restored.
         List<Cluster> left = clusters.FindAll(cluster => cluster.MayHaveKeys);
         if (left.Count <= 1)
             return left.FirstOrDefault() ?? clusters[0];
@@ -148,7 +148,7 @@ internal sealed class BackupCatalog
         if (left is [var only])
             return only;
 
-        // Clusters that ran beside this one are not the one that it replaces.
+        // A cluster that ran at the same time as the target is not the one that the target replaces.
         if (own is not null && left.TrueForAll(other => other == own || !other.EndedBefore(own)))
             return own;
 
@@ -170,7 +170,7 @@ internal sealed class BackupCatalog
         cluster?.Backups.Add(backup);
     }
 
-    /// <summary>The cluster that has these groups; clusters that turn out to be the same become one.</summary>
+    /// <summary>Finds or creates the cluster with these groups, and merges clusters that share one of them.</summary>
     private Cluster Merge(IEnumerable<string> groups)
     {
         HashSet<string> ids = [.. groups];
@@ -195,7 +195,7 @@ internal sealed class BackupCatalog
 
     private Cluster? ClusterOf(StoredBackup backup) => _clusters.Find(cluster => cluster.Backups.Contains(backup));
 
-    /// <summary>Those of a cluster and those whose cluster is unknown, the newest first.</summary>
+    /// <summary>The backups of a cluster and those of unknown origin, the newest first.</summary>
     private List<StoredBackup> BackupsOf(Cluster? cluster) =>
         _all.FindAll(backup => ClusterOf(backup) is not { } owner || owner == cluster);
 
@@ -220,7 +220,7 @@ internal sealed class BackupCatalog
     }
 
     /// <param name="id">The first group of its newest backup.</param>
-    /// <param name="groups">All groups that it had, by their short ids.</param>
+    /// <param name="groups">The short ids of all groups that it ever had.</param>
     private sealed class Cluster(string id, HashSet<string> groups)
     {
         public string Id => id;

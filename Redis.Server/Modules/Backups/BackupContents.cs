@@ -5,34 +5,34 @@ using System.Text.Json.Nodes;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>A group in a backup.</summary>
-/// <param name="Id">Its cluster id.</param>
-/// <param name="Slots">As CLUSTER NODES writes them: 0-8191, 9000.</param>
-/// <param name="Size">Bytes of its RDB file.</param>
+/// <param name="Id">The group's cluster id.</param>
+/// <param name="Slots">Its slot ranges, as CLUSTER NODES writes them: 0-8191, 9000.</param>
+/// <param name="Size">The size of its RDB file.</param>
 internal sealed record BackedUpGroup(string Id, IReadOnlyList<string> Slots, long Size)
 {
-    /// <summary>Slots of other groups that were on their way to this one, which has some of their keys.</summary>
+    /// <summary>Slots that were migrating to this group, which therefore has some of their keys.</summary>
     public IReadOnlyList<string> Arriving { get; init; } = [];
 
-    /// <summary>The beginning of its id, as messages and the names of backups have it.</summary>
+    /// <summary>The prefix of the id that messages and file names use.</summary>
     public string ShortId => Id[..BackupName.ClusterLength];
 
-    /// <summary>Both kinds of slots.</summary>
-    /// <exception cref="FormatException">They are none.</exception>
+    /// <summary>The owned and the importing slots.</summary>
+    /// <exception cref="FormatException">A range is malformed.</exception>
     public IReadOnlyList<SlotRange> Ranges() =>
         [.. SlotText.Ranges(Slots, SlotRole.Stable), .. SlotText.Ranges(Arriving, SlotRole.Importing)];
 
-    /// <summary>The name of its file, which redis-server loads, too.</summary>
+    /// <summary>The name of its RDB file in the archive.</summary>
     public string FileName => $"{Id}.rdb";
 }
 
-/// <summary>What a backup has: the first file in it, so that one that ends too early is noticed.</summary>
-/// <param name="Time">When it was begun.</param>
-/// <param name="Groups">In the order of their files.</param>
+/// <summary>The manifest of a backup. It is the first file, so that a reader detects missing files.</summary>
+/// <param name="Time">When the backup was started.</param>
+/// <param name="Groups">The groups, in the order of their files.</param>
 internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedUpGroup> Groups)
 {
     public const string FileName = "backup.json";
 
-    // A reader that does not know the number does not know what else there is.
+    // A reader rejects a format number that it does not know.
     private const int Format = 1;
     private const int FormatWithMoves = 2;
 
@@ -41,7 +41,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
     /// <summary>Whether the archive ends with a hash of all its bytes. Those of release 0.2.0 do not.</summary>
     public bool HasHash { get; private init; } = true;
 
-    /// <summary>Bytes of all RDB files.</summary>
+    /// <summary>The total size of the RDB files.</summary>
     public long Size => Groups.Sum(group => group.Size);
 
     public string TimeText => Time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture);
@@ -66,7 +66,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
         return System.Text.Encoding.UTF8.GetBytes(all.ToJsonString(Indented));
     }
 
-    /// <exception cref="InvalidDataException">It is something else, or of a later version.</exception>
+    /// <exception cref="InvalidDataException">The manifest is malformed, or of a later format.</exception>
     public static BackupContents Parse(ReadOnlySpan<byte> json)
     {
         try
@@ -103,7 +103,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
             text.GetValue<string>().Split(' ', StringSplitOptions.RemoveEmptyEntries);
     }
 
-    /// <summary>Which group had each slot, and where it was going.</summary>
-    /// <exception cref="FormatException">They are no slots, or two groups have the same.</exception>
+    /// <summary>The owner and the migration target of each slot.</summary>
+    /// <exception cref="FormatException">A range is malformed, or two groups own the same slot.</exception>
     public SlotPlan Plan() => new([.. Groups.Select(group => new ShardGroup(group.Id, group.Ranges(), []))]);
 }

@@ -2,10 +2,13 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Backups as files in a directory. Whatever interrupts the writing, none is there under its name then.</summary>
+/// <summary>
+/// Stores files in a directory. A file gets its name only after it is synced and verified, so an interruption never
+/// leaves a partial one.
+/// </summary>
 internal sealed class BackupDirectory(string directory) : IBackupStore
 {
-    // Nobody writes a file that has not grown for so long.
+    // An unfinished file that has not changed for this long was abandoned by its writer.
     private static readonly TimeSpan LeftBehind = TimeSpan.FromHours(1);
 
     public bool IsAtomic => true;
@@ -19,7 +22,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         RemoveLeftBehind();
         Attempt(() =>
         {
-            // Outside of the try block: a file that is there already is another process's.
+            // Outside the try block: an existing file belongs to another process, and must not be deleted.
             FileStream file = Create(unfinished);
             string written = unfinished;
             try
@@ -61,7 +64,9 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         return true;
     });
 
-    /// <summary>It has all data, and what passwords are checked by.</summary>
+    /// <summary>
+    /// Creates a file that only its owner can read, because it holds all data and the password hashes.
+    /// </summary>
     private static FileStream Create(string path)
     {
         FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write };

@@ -8,12 +8,12 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal static class BackupName
 {
-    /// <summary>Digits of a group's id that a name has.</summary>
+    /// <summary>The length of a group's short id.</summary>
     public const int ClusterLength = 8;
 
     public const string Extension = ".tar";
 
-    /// <summary>Appended to a name while that backup is written.</summary>
+    /// <summary>The suffix of a file that is still being written, or of its marker.</summary>
     public const string Unfinished = ".unfinished";
 
     private const string Prefix = "redis-raft-";

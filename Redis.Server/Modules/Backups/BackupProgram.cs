@@ -3,12 +3,12 @@ using System.Diagnostics;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Backups that a program of the operator's keeps, anywhere. It is called with "put NAME" and gets the backup on its
-/// standard input, with "get NAME" and writes it to its standard output, with "list", and with "delete NAME".
+/// Stores files through an operator's program, which implements four verbs: "put NAME" reads a file from standard
+/// input, "get NAME" writes it to standard output, "list" prints the names, and "delete NAME".
 /// </summary>
-/// <param name="program">Its file.</param>
-/// <param name="patience">How long it may take no bytes, give none, or not end.</param>
-/// <param name="stop">Ends it.</param>
+/// <param name="program">The program's path.</param>
+/// <param name="patience">How long it may run without reading, writing or exiting.</param>
+/// <param name="stop">Kills the program.</param>
 internal sealed class BackupProgram(string program, TimeSpan patience, CancellationToken stop) : IBackupStore
 {
     private const int PieceSize = 64 * 1024;
@@ -59,7 +59,7 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
     public void Read(string name, Action<Stream> read) => Get(name, stream =>
     {
         read(stream);
-        stream.CopyTo(Stream.Null, PieceSize); // the program is to end by itself
+        stream.CopyTo(Stream.Null, PieceSize); // let the program finish and report its exit code
     });
 
     public void ReadStart(string name, Action<Stream> read)
@@ -74,13 +74,16 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         }
         catch (RestNotWantedException)
         {
-            // The program has been ended.
+            // The program has been killed.
         }
     }
 
     public void Delete(string name) => Run("delete", name, (process, _) => process.StandardInput.Close());
 
-    /// <summary>If the writing fails, the program is ended before it could take that for the end of the data.</summary>
+    /// <summary>
+    /// Runs "put". If writing fails, the program is killed before it can mistake the closed pipe for the end of the
+    /// data.
+    /// </summary>
     private void Send(string name, Action<Stream> write) => Run("put", name, (process, goesOn) =>
     {
         _ = process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
@@ -165,7 +168,7 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
 
         if (process.ExitCode != 0 || trouble is not null)
         {
-            string reason = said.Wait(TimeToDie) ? said.Result : ""; // a child of it may go on
+            string reason = said.Wait(TimeToDie) ? said.Result : ""; // a child process may hold the pipe open
             throw new IOException($"'{called}' ended with exit code {process.ExitCode}{reason}", trouble);
         }
     }
@@ -178,7 +181,7 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         }
         catch (InvalidOperationException)
         {
-            // It has ended just now.
+            // The process has just exited.
         }
     }
 
@@ -199,7 +202,7 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         }
     }
 
-    /// <summary>The last lines that it said, to go behind something; empty if it said nothing.</summary>
+    /// <summary>The last lines of standard error, as a suffix for a message; empty if there are none.</summary>
     private static string EndOf(StreamReader errors)
     {
         const int most = 5;
@@ -214,13 +217,13 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         return last.Count > 0 ? $": {string.Join(" / ", last)}" : "";
     }
 
-    /// <summary>The program has closed its end: why, it says when it ends.</summary>
+    /// <summary>The program has closed a pipe early. Its exit code and standard error give the reason.</summary>
     private sealed class BrokenPipeException(Exception inner) : IOException(inner.Message, inner);
 
-    /// <summary>Ends a program whose remaining output nobody reads.</summary>
+    /// <summary>Kills a program whose remaining output is not needed.</summary>
     private sealed class RestNotWantedException : Exception;
 
-    /// <summary>A pipe to or from the program, which tells of every step.</summary>
+    /// <summary>A pipe to or from the program that reports each transfer, to reset the timeout.</summary>
     private sealed class WatchedStream(Stream pipe, Action goesOn) : Stream
     {
         /// <summary>Whether the program has closed its output.</summary>

@@ -5,31 +5,31 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// One backup of all groups of a cluster. Everything that was acknowledged when it began is in it. Followers make the
-/// files where there are some, and a change of the leader does not matter.
+/// Takes one backup of all groups of a cluster. It includes every write that was acknowledged before it started.
+/// Followers produce the snapshots where possible, and a change of leader does not interrupt it.
 /// </summary>
-/// <param name="access">How to log in.</param>
-/// <param name="addresses">Of some nodes of one group.</param>
-/// <param name="store">Where it goes.</param>
-/// <param name="output">Told of trouble that it goes on after.</param>
-/// <param name="stop">Ends it.</param>
+/// <param name="access">The credentials for all nodes.</param>
+/// <param name="addresses">The addresses of one or more nodes of a group.</param>
+/// <param name="store">The destination.</param>
+/// <param name="output">Receives warnings about failures that do not end the backup.</param>
+/// <param name="stop">Cancels the backup.</param>
 internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> addresses, IBackupStore store,
     Action<string> output, CancellationToken stop)
 {
-    // A node may end while its file is read.
+    // A node may fail while its snapshot is being read.
     private const int Attempts = 3;
 
-    // Until keys that move from group to group stand still.
+    // How long to wait for slot migrations to pause.
     private static readonly TimeSpan PatienceWithMoves = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
-    // A node that makes its file says something every five seconds.
+    // A node that is taking its snapshot sends a keep-alive every five seconds.
     private static readonly TimeSpan Silence = TimeSpan.FromSeconds(20);
 
-    /// <summary>Writes it, checks it, and lets the oldest ones go.</summary>
-    /// <param name="keep">How many there are to be; 0: all.</param>
-    /// <returns>Its name, and what it has.</returns>
-    /// <exception cref="IOException">There is none; the message says why.</exception>
+    /// <summary>Writes and verifies the backup, and then deletes old ones.</summary>
+    /// <param name="keep">The number of backups to keep; 0 keeps all.</param>
+    /// <returns>The backup's name and manifest.</returns>
+    /// <exception cref="IOException">The backup has failed; the message says why.</exception>
     public (string Name, BackupContents Contents) Run(int keep)
     {
         for (int attempt = 1; ; attempt++)
@@ -83,7 +83,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                 }
             }
 
-            // However long the files take, they are made a few times.
+            // Slow snapshots get several attempts, even after the timeout.
             if (Stopwatch.GetElapsedTime(start) > PatienceWithMoves && (shares is null || ++attempts == Attempts))
                 throw new IOException(hold.Obstacle);
 
@@ -92,7 +92,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
     }
 
-    /// <summary>Has a node of the group make a file; a follower, if one can.</summary>
+    /// <summary>Requests a snapshot from a follower of the group, or else from its leader.</summary>
     private (RespClient Client, Stream File) Take(MappedGroup group)
     {
         List<string> reasons = [];
@@ -119,7 +119,9 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         throw new IOException($"no node of group {group.Id} makes a file: {string.Join("; ", reasons)}");
     }
 
-    /// <summary>A time whose name is not in use: a backup that fails must not take a good one with it.</summary>
+    /// <summary>
+    /// Waits for a time whose name is unused, because a failed backup deletes the file with its name.
+    /// </summary>
     private DateTimeOffset WaitForFreeName(string groupId)
     {
         IReadOnlyList<string> used;
@@ -156,7 +158,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
     }
 
-    /// <summary>The nodes' metrics tell how old the last backup is.</summary>
+    /// <summary>Records the backup in each group's log, for the schedule and the metrics.</summary>
     private void Tell(BackupContents contents)
     {
         foreach (MappedGroup group in ClusterMap.Ask(access, addresses)
@@ -168,16 +170,16 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
     }
 
-    /// <summary>The files that nodes hold ready, all made at about the same moment.</summary>
+    /// <summary>The open snapshot streams of all groups, requested at the same time.</summary>
     private sealed class Copies : IDisposable
     {
         private readonly List<RespClient> _clients = [];
 
         public IReadOnlyList<Stream> Files { get; private set; } = [];
 
-        /// <param name="groups">Whose.</param>
-        /// <param name="take">Has one of them make its file.</param>
-        /// <param name="meanwhile">Called again and again until all have.</param>
+        /// <param name="groups">The groups.</param>
+        /// <param name="take">Requests one group's snapshot.</param>
+        /// <param name="meanwhile">Called periodically until all snapshots are ready.</param>
         public static Copies Of(IReadOnlyList<MappedGroup> groups,
             Func<MappedGroup, (RespClient Client, Stream File)> take, Action meanwhile)
         {

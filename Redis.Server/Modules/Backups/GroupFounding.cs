@@ -5,7 +5,7 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Makes a group of new nodes, as an operator does with RAFT.CLUSTER, unless they are one already.</summary>
+/// <summary>Forms a group from new nodes with RAFT.CLUSTER INIT and JOIN, unless they are members already.</summary>
 internal sealed class GroupFounding(NodeAccess access, Action<string> output)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
@@ -13,14 +13,14 @@ internal sealed class GroupFounding(NodeAccess access, Action<string> output)
     private static readonly TimeSpan JoinLimit = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Asks each node what it is, and changes nothing. Waits for those that raft.bootstrap is joining.</summary>
-    /// <exception cref="IOException">One does not answer, or refuses.</exception>
+    /// <summary>Queries each node, and changes nothing. Waits for nodes that are still loading or joining.</summary>
+    /// <exception cref="IOException">A node does not reply, or replies with an error.</exception>
     public RaftInfo[] Survey(IReadOnlyList<string> nodes) =>
         WaitFor(nodes, infos => infos.All(info => info.State is "up" or "uninitialized"));
 
-    /// <param name="nodes">Their addresses; those that belong to no cluster join the others.</param>
+    /// <param name="nodes">The nodes' addresses. Those without a cluster join the others.</param>
     /// <returns>The group's id.</returns>
-    /// <exception cref="IOException">One does not answer, or refuses.</exception>
+    /// <exception cref="IOException">A node does not reply, or replies with an error.</exception>
     public string Ensure(IReadOnlyList<string> nodes)
     {
         RaftInfo[] infos = Survey(nodes);

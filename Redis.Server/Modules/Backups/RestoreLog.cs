@@ -13,7 +13,9 @@ internal sealed class RestoreLog(Restoring restoring, Func<long> now, ILogger lo
     private Timer? _timer;
     private long _warnedAt;
 
-    /// <summary>To be called before the log is replayed, which may leave a restore unfinished.</summary>
+    /// <summary>
+    /// Subscribes to restores. Call it before the log is replayed, which may leave a restore unfinished.
+    /// </summary>
     public RestoreLog Attach()
     {
         Timer timer = _timer = new Timer(_ => WarnIfStalled());

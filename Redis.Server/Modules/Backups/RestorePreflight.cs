@@ -4,27 +4,27 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Where a group of a backup goes.</summary>
+/// <summary>The destination of one group of a backup.</summary>
 /// <param name="Group">The group, if it exists already.</param>
-/// <param name="Named">The nodes that the operator has named for it; those without a cluster will join it.</param>
+/// <param name="Named">The nodes that the operator named for it. Those without a cluster will join it.</param>
 internal sealed record RestorePlace(MappedGroup? Group, IReadOnlyList<string> Named);
 
 /// <summary>
-/// Finds a place for each group of a backup, and checks all that could make the restore fail there. It only asks: a
-/// refused restore leaves every node as it was.
+/// Assigns a destination to each group of a backup, and checks everything that could make the restore fail. It only
+/// queries the nodes, so a refused restore changes nothing.
 /// </summary>
 internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> output)
 {
     private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
 
-    /// <summary>Of the groups that exist already.</summary>
+    /// <summary>The ids of the destination groups that exist already.</summary>
     public IEnumerable<string> GroupIds => Places.Select(place => place.Group?.Id).OfType<string>();
 
     private List<RestorePlace> Places => field ??= FindPlaces();
 
-    /// <summary>The place of each group, in the order of the backup.</summary>
+    /// <summary>Returns the destination of each group, in the backup's order.</summary>
     /// <param name="contents">The backup.</param>
-    /// <param name="memory">Bytes that each group's data takes in memory, by its id.</param>
+    /// <param name="memory">The memory that each group's data needs, by group id.</param>
     /// <exception cref="IOException">The restore is refused; the message says why.</exception>
     public IReadOnlyList<RestorePlace> Check(BackupContents contents, IReadOnlyDictionary<string, long> memory)
     {
@@ -41,7 +41,7 @@ internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> out
                 + "name the nodes of as many groups, with blanks between the groups, and rebalance afterwards");
         }
 
-        // A group that is still there gets its own data back.
+        // A group that still exists gets its own data back.
         Queue<RestorePlace> others = new(Places.Where(place => contents.Groups.All(saved => saved.Id != place.Group?.Id)));
         RestorePlace[] places =
             [.. contents.Groups.Select(saved => Places.Find(place => place.Group?.Id == saved.Id) ?? others.Dequeue())];
@@ -57,7 +57,7 @@ internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> out
                 if (AskNode(node, isRequired: place.Named.Contains(node)) is not { } info)
                     continue;
 
-                // A node has many names, so addresses cannot show this.
+                // A node may have several addresses, so compare its run id.
                 if (!processes.TryAdd(info.Field("run_id"), place) && processes[info.Field("run_id")] != place)
                     throw new IOException($"{node} is named in two groups");
 
@@ -124,7 +124,9 @@ internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> out
         }
     }
 
-    /// <summary>All nodes hold the same data, so too little memory would end them all, and again at each start.</summary>
+    /// <summary>
+    /// All nodes hold the same data, so too little memory would crash them all, and again at each restart.
+    /// </summary>
     private void CheckCapacity(string node, RaftInfo info, long incoming, long size)
     {
         long used = info.Number("used_memory");

@@ -3,13 +3,13 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Gives the groups of a cluster the data, users, scripts and slots of a backup. The clients of a group see either what
-/// it had before, or all of the backup.
+/// Restores the keys, users, scripts and slots of a backup into the groups of a cluster. A group's clients see either
+/// its previous data or the whole backup.
 /// </summary>
-/// <param name="wanted">What was asked for.</param>
+/// <param name="wanted">The destination.</param>
 /// <param name="preflight">Checks the nodes.</param>
 /// <param name="context">Receives the progress.</param>
-/// <param name="stop">Ends it; the groups keep what they had.</param>
+/// <param name="stop">Cancels the restore; the groups keep their previous data.</param>
 internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflight, ToolContext context,
     CancellationToken stop) : IDisposable
 {
@@ -22,8 +22,8 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
 
     private Action<string> Output => context.Report;
 
-    /// <summary>Reads the whole backup, checks it, and describes it.</summary>
-    /// <exception cref="InvalidDataException">It is damaged.</exception>
+    /// <summary>Reads and verifies the whole backup, and prints its contents.</summary>
+    /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public BackupContents Verify(IBackupStore store, string name)
     {
         BackupContents contents = Read(store, name, "checked", (group, piece) =>
@@ -35,7 +35,7 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
         return contents;
     }
 
-    /// <summary>Nothing is changed until the backup and all nodes have been checked.</summary>
+    /// <summary>Restores a backup. Nothing is changed until it and all nodes have been checked.</summary>
     /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
     public void Run(IBackupStore store, string name)
     {
@@ -53,11 +53,11 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
         _targets.ForEach(target => target.Check());
         stop.ThrowIfCancellationRequested();
 
-        // Not before: groups that keep their keys, because the backup is damaged, have to keep their slots.
+        // Only now: if the backup were corrupt, the groups would keep their keys and need their old slots.
         if (_plan is not null)
             Assign(_plan);
 
-        // All at once: groups tell each other their users, among which this program's own need not be.
+        // Concurrently: groups propagate the restored users to each other, which may lock this process out.
         Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
         string[] keys = Task.WhenAll(ending).GetAwaiter().GetResult();
         _isDone = true;
@@ -68,7 +68,7 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
             FinishMoves(moves);
     }
 
-    /// <summary>What a backup has.</summary>
+    /// <summary>Prints a backup's time and groups.</summary>
     public static void Describe(BackupContents contents, Action<string> output)
     {
         output($"from {contents.TimeText}");
@@ -105,7 +105,9 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
         return contents!;
     }
 
-    /// <summary>Forms the groups that do not exist yet, and begins the restore in all, in the backup's order.</summary>
+    /// <summary>
+    /// Forms the groups that do not exist yet, and starts the restore in each, in the backup's order.
+    /// </summary>
     private void Prepare(BackupContents contents, IReadOnlyList<RestorePlace> places)
     {
         GroupFounding founding = new(wanted.Access, Output);
@@ -145,7 +147,10 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
             target.Assign(words);
     }
 
-    /// <summary>All keys are served whether or not this succeeds; it may not be able to log in any more.</summary>
+    /// <summary>
+    /// Completes the migrations that the backup interrupted. This may fail because the users have changed; all keys are
+    /// served regardless.
+    /// </summary>
     private void FinishMoves(IReadOnlyList<SlotBatch> moves)
     {
         using StringWriter said = new();

@@ -2,7 +2,9 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>A group that gets data from a backup in place of its own, which it keeps until all has arrived.</summary>
+/// <summary>
+/// Sends a backup to one group with RAFT.RESTORE. The group keeps its own data until <see cref="End"/>.
+/// </summary>
 internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
@@ -14,19 +16,19 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
 
     public MappedGroup Group => group;
 
-    /// <summary>From now on clients may not write.</summary>
-    /// <param name="replaces">Whether the group may have keys.</param>
-    /// <exception cref="IOException">It may not, and has some; or something else is in the way.</exception>
+    /// <summary>Starts the restore. The group refuses writes until it ends.</summary>
+    /// <param name="replaces">Whether the group's keys may be deleted.</param>
+    /// <exception cref="IOException">The group refuses, for example because it has keys.</exception>
     public void Begin(bool replaces) =>
         _number = Order(["RAFT.RESTORE", "BEGIN", .. replaces ? (string[])["REPLACE"] : []]);
 
-    /// <exception cref="IOException">The group cannot share slots with others.</exception>
+    /// <exception cref="IOException">Sharding is not enabled in the group.</exception>
     public void EnsureSharding() => Order(["RAFT.SHARDGROUP", "STATE"]);
 
-    /// <summary>Tells the group who has which slots.</summary>
+    /// <summary>Replaces the group's slot assignment.</summary>
     public void Assign(IReadOnlyList<string> groups) => Order(["RAFT.SHARDGROUP", "REPLACE", .. groups]);
 
-    /// <summary>Sends the next bytes of the file.</summary>
+    /// <summary>Sends the next chunk of the RDB file.</summary>
     public void Send(ReadOnlyMemory<byte> piece)
     {
         _request.Clear();
@@ -38,16 +40,16 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
         _request.BulkString(piece.Span);
         _offset += piece.Length;
         if (Checked(_leader.Call(_request.WrittenMemory)) == "1")
-            Thread.Sleep(Pause); // keys are made more slowly than pieces come
+            Thread.Sleep(Pause); // backpressure: the group is loading more slowly than this sends
     }
 
-    /// <summary>Waits until all keys are there.</summary>
+    /// <summary>Waits until the group has loaded and verified the file.</summary>
     public void Check() => Order(["RAFT.RESTORE", "CHECK", _number]);
 
-    /// <summary>Lets clients have the data. Answers the number of keys.</summary>
+    /// <summary>Switches the group to the restored data, and returns the number of keys.</summary>
     public string End() => Order(["RAFT.RESTORE", "END", _number]);
 
-    /// <summary>The group keeps its own data, if it can be told so.</summary>
+    /// <summary>Cancels the restore, if the group can be reached.</summary>
     public void GiveUp()
     {
         try
@@ -57,7 +59,7 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
         }
         catch (IOException)
         {
-            // The next restore takes the place of this one.
+            // The next restore replaces this one.
         }
     }
 

@@ -5,8 +5,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// backup-every: one node of the cluster backs it up when it is time (<see cref="BackupTimes"/> decides
-/// which), on a thread that runs only when the others leave it time.
+/// Implements backup-every. When a backup is due, one node takes it on a low-priority thread; <see cref="BackupTimes"/>
+/// decides which.
 /// </summary>
 internal sealed partial class ScheduledBackups(ClientServices services, ILogger logger) : IDisposable
 {
@@ -28,7 +28,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     private bool IsDue => Every > TimeSpan.Zero && services.Host.Admission.State == NodeState.Up
         && services.Host.Time - services.Context.BackupTimes.LastAt >= Every.TotalMilliseconds;
 
-    /// <summary>Begins to look whether it is time, as soon as backup-every is set.</summary>
+    /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()
     {
         Options.Table.Changed += _ => Look();
@@ -36,8 +36,8 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     }
 
     /// <summary>
-    /// Ends a backup that is being written. The program that takes it must not outlive this process: it would take what
-    /// it has for all.
+    /// Cancels a backup in progress. The storage program must not outlive this process, because it would store the
+    /// truncated input as a backup.
     /// </summary>
     public void Dispose()
     {
@@ -57,7 +57,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         }
     }
 
-    /// <summary>Whether the thread is needed any longer.</summary>
+    /// <summary>Whether the thread must continue. If not, the next change of options may start another.</summary>
     private bool GoesOn()
     {
         lock (_gate)
@@ -71,7 +71,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     private void Run()
     {
         if (OperatingSystem.IsLinux())
-            _ = SetPriority(0, 0, Niceness); // of this thread
+            _ = SetPriority(0, 0, Niceness); // on Linux this affects only the calling thread
 
         string before = "";
         while (GoesOn())
@@ -91,7 +91,9 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         }
     }
 
-    /// <summary>Backs the cluster up if no other node does. Answers what was in the way.</summary>
+    /// <summary>
+    /// Takes a backup unless another node holds the lease. Returns the reason for a failure, or an empty string.
+    /// </summary>
     private string TryBackUp()
     {
         try
@@ -116,11 +118,11 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         catch (Exception exception)
         {
             logger.LogError(exception, "A backup failed because of a bug. Please report the following");
-            return exception.Message; // no reason for the node to end
+            return exception.Message; // a failed backup must not stop the node
         }
     }
 
-    /// <summary>As nodes log in to each other.</summary>
+    /// <summary>The credentials that nodes use for each other.</summary>
     private NodeAccess Access()
     {
         (string user, string password) = Options.NodeLogin ?? ("", "");
@@ -134,11 +136,11 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         var reply => reply.Text == "1",
     };
 
-    /// <summary>Says that it goes on, so that no other node begins.</summary>
+    /// <summary>Renews the lease, so that no other node starts a backup.</summary>
     private void Renew(LeaderLink leader)
     {
         if (!Monitor.TryEnter(leader))
-            return; // the last time is not over
+            return; // the previous renewal is still running
 
         try
         {
@@ -146,7 +148,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         }
         catch (IOException)
         {
-            // Perhaps the next time.
+            // The next renewal retries.
         }
         finally
         {

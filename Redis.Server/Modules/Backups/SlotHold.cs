@@ -3,25 +3,25 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Keeps every key in the group where it is while the groups make their files, and tells afterwards whether all have
-/// stayed. Only then are files of different moments one backup: none lacks a key, and a transaction is in one of them.
+/// Pauses slot migrations while the groups take their snapshots, and verifies afterwards that no key has moved. The
+/// snapshots are taken at different moments, so a key that moved in between could be missing from all of them.
 /// </summary>
-/// <param name="access">How to log in.</param>
+/// <param name="access">The credentials for all nodes.</param>
 /// <param name="groups">All groups of a cluster.</param>
 internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> groups) : IDisposable
 {
     private const string MigrationBusy = "ERR RedisRaft only supports one concurrent migration currently";
 
-    // One group alone gives no key to anybody, and need not have raft.sharding.
+    // A single group has no migrations, and may have sharding disabled.
     private readonly LeaderLink[] _leaders = groups is [{ IsMoving: false }]
         ? [] : [.. groups.Select(group => new LeaderLink(access, group.Addresses))];
 
     private string[] _marks = [];
 
-    /// <summary>Why the last call answered null or false.</summary>
+    /// <summary>The reason why the last call returned null or false.</summary>
     public string Obstacle { get; private set; } = "";
 
-    /// <summary>Answers each group with its slots, and no size yet; null while keys do not stand still.</summary>
+    /// <summary>Starts the pause, and returns each group's slots. Null while keys are still migrating.</summary>
     /// <exception cref="IOException">A group has no leader, or refuses.</exception>
     public IReadOnlyList<BackedUpGroup>? TryBegin()
     {
@@ -38,12 +38,12 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         }
         catch (FormatException exception)
         {
-            Obstacle = exception.Message; // one was restored, and the others are about to tell it what has changed
+            Obstacle = exception.Message; // a restored group has yet to learn the current slots
             return null;
         }
     }
 
-    /// <summary>A leader lets keys go on after two seconds, unless it is asked again.</summary>
+    /// <summary>Renews the pause, which expires unless it is requested periodically.</summary>
     public void Prolong()
     {
         try
@@ -52,7 +52,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         }
         catch (IOException)
         {
-            // Whether that has done harm shows at the end.
+            // If the pause has expired and keys have moved, HasHeld detects that.
         }
     }
 
@@ -86,7 +86,9 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         })];
     }
 
-    /// <summary>All are asked, also behind one that is not ready: else they might never be at once.</summary>
+    /// <summary>
+    /// Requests the pause from all groups, even after a busy one; otherwise they might never be paused together.
+    /// </summary>
     private List<(string Mark, ShardGroup Group)>? AskAll()
     {
         List<(string, ShardGroup)> held = [.. _leaders.Select(Ask).OfType<(string, ShardGroup)>()];
@@ -102,7 +104,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
             return null;
         }
 
-        // Release 0.1.0 holds nothing, and tells its slots in the same form.
+        // Release 0.1.0 cannot pause, but reports its slots in the same form.
         bool holds = !reply.IsError;
         reply = holds ? reply : leader.Call("RAFT.SHARDGROUP", "STATE");
         if (reply.IsError || reply.Items is not [var mark, var own, ..] || ShardGroup.Parse(own) is not { } group)

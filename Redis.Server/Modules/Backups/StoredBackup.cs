@@ -1,9 +1,9 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>A backup in a store. It is read only when something is asked that its name does not tell.</summary>
-/// <param name="store">Where it is.</param>
-/// <param name="name">Its name.</param>
-/// <param name="isMarked">Whether it has the marker of one that is being written.</param>
+/// <summary>A backup in a store. Its contents are read on demand, and the results are cached.</summary>
+/// <param name="store">The store.</param>
+/// <param name="name">The backup's name.</param>
+/// <param name="isMarked">Whether the store has its <see cref="BackupName.Unfinished"/> marker.</param>
 internal sealed class StoredBackup(IBackupStore store, string name, bool isMarked)
 {
     private BackupSummary? _summary;
@@ -17,13 +17,13 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
     /// <summary>The group in its name, or null.</summary>
     public string? NamedGroup { get; } = BackupName.GroupOf(name);
 
-    /// <summary>Why it could not be read, if that was tried.</summary>
+    /// <summary>The error from an attempt to read it, or null.</summary>
     public Exception? Failure { get; private set; }
 
-    /// <summary>Whether its bytes were found to be wrong; other failures may pass.</summary>
+    /// <summary>Whether it was found to be corrupt. Other failures may be transient.</summary>
     public bool IsDamaged => Failure is InvalidDataException;
 
-    /// <summary>Null if it cannot be read.</summary>
+    /// <summary>The summary; null if the backup cannot be read.</summary>
     public BackupSummary? Summary
     {
         get
@@ -47,11 +47,11 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
         }
     }
 
-    /// <summary>Whether it is still being written, or its writer was killed before it was whole.</summary>
+    /// <summary>Whether it is still being written, or its writer was killed.</summary>
     public bool IsUnfinished => isMarked && !Verify() && IsDamaged;
 
     /// <summary>
-    /// Whether it was written to its end. Reading it all is needed only where a killed process may have left a part:
+    /// Whether it was written completely. That takes a full read only where a killed process may have truncated it:
     /// beside a marker, or from a release that wrote no markers.
     /// </summary>
     public bool IsComplete => store.IsAtomic ? Summary is not null : (!isMarked && NamedGroup is not null) || Verify();

@@ -3,9 +3,9 @@ using System.Diagnostics;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>Reports a long transfer at each tenth, and at least every few seconds. A small one is not reported.</summary>
-/// <param name="verb">What is done with the bytes, such as "sent".</param>
-/// <param name="total">How many there are.</param>
-/// <param name="output">For a person.</param>
+/// <param name="verb">The operation, such as "sent".</param>
+/// <param name="total">The total number of bytes.</param>
+/// <param name="output">Receives the progress lines.</param>
 internal sealed class TransferProgress(string verb, long total, Action<string> output)
 {
     private const long Small = 4 << 20;

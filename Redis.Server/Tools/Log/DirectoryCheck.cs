@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// "log verify": checks metadata, log and snapshot of a data directory, and that they belong together, as the start of
-/// a node would. It also knows the directories of <see cref="RaftNode{TResult}"/>.
+/// <c>log verify</c>: checks the metadata, log and snapshot of a data directory, and that they belong together, as a
+/// starting node would. It also accepts the directories of <see cref="RaftNode{TResult}"/>.
 /// </summary>
 internal sealed class DirectoryCheck(string directory, TextWriter output)
 {
@@ -18,10 +18,10 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     private EntryId _logBase;
     private bool _isSound = true;
 
-    /// <summary>Whether a node can start from the directory. Each part is checked, also after another has failed.</summary>
+    /// <summary>Whether a node can start from the directory. A failed check does not stop the others.</summary>
     /// <param name="directory">The data directory.</param>
-    /// <param name="snapshotName">The node's dbfilename; null: it is found.</param>
-    /// <param name="output">For a person.</param>
+    /// <param name="snapshotName">The node's dbfilename; null to detect it.</param>
+    /// <param name="output">Receives the findings.</param>
     public static bool Run(string directory, string? snapshotName, TextWriter output) =>
         new DirectoryCheck(directory, output).Run(snapshotName);
 

@@ -4,8 +4,8 @@ using System.Text;
 namespace Redis.Server.Tools;
 
 /// <summary>Describes log entries in one line each, and selects those that an operator is looking for.</summary>
-/// <param name="command">The name of a command that an entry must have; empty: any.</param>
-/// <param name="text">What a word of that command must contain, in any ASCII case; empty: anything.</param>
+/// <param name="command">Selects entries with this command; empty for any.</param>
+/// <param name="text">Selects commands with an argument that contains this, ignoring ASCII case; empty for any.</param>
 internal sealed class EntryText(string command, byte[] text)
 {
     private const int MostCommands = 8;
@@ -21,7 +21,9 @@ internal sealed class EntryText(string command, byte[] text)
     /// <summary>How many entries were described.</summary>
     public int Matches { get; private set; }
 
-    /// <summary>The line, or null if the entry is not looked for. Of a transaction, only matches are shown.</summary>
+    /// <summary>
+    /// The entry's line; null if it does not match. Of a transaction, only the matching commands are shown.
+    /// </summary>
     public string? Describe(ReadOnlySpan<byte> payload)
     {
         string? line;
@@ -32,7 +34,7 @@ internal sealed class EntryText(string command, byte[] text)
         catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
             or IndexOutOfRangeException)
         {
-            line = IsSearch ? null : "(unknown)"; // of a later release, or of another program's RaftNode
+            line = IsSearch ? null : "(unknown)"; // written by a later release, or by another program
         }
 
         Matches += line is null ? 0 : 1;
@@ -54,7 +56,9 @@ internal sealed class EntryText(string command, byte[] text)
         _ => "(unknown)",
     };
 
-    /// <summary>A word as redis-cli quotes it, so that no byte of a client's reaches the terminal as it is.</summary>
+    /// <summary>
+    /// Quotes an argument as redis-cli does, so that a client's control characters never reach the terminal.
+    /// </summary>
     private static string Quote(ReadOnlySpan<byte> word)
     {
         ReadOnlySpan<byte> shown = word[..Math.Min(word.Length, LongestWord)];
@@ -73,7 +77,7 @@ internal sealed class EntryText(string command, byte[] text)
 
     private static string LineOf(CommandArgs args)
     {
-        // Rules of users have the hashes of their passwords.
+        // ACL rules contain password hashes.
         int count = Math.Min(args.Count, args.Is(0, "raft.setuser"u8) ? 2 : MostWords);
         StringBuilder line = new(Quote(args[0]).ToUpperInvariant());
         for (int i = 1; i < count; i++)
@@ -105,7 +109,7 @@ internal sealed class EntryText(string command, byte[] text)
         {
             if (_parser.Parse(frames, out int length) != ParseStatus.Complete)
             {
-                _parser = new RequestParser { MaxBulkLength = int.MaxValue }; // it would wait for the rest
+                _parser = new RequestParser { MaxBulkLength = int.MaxValue }; // the old one expects the rest
                 throw new InvalidDataException("The entry does not hold a complete command.");
             }
 

@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Tools;
 
-/// <summary>"log show" and "log verify". They change nothing, and take no lock.</summary>
+/// <summary>The subcommands <c>log show</c> and <c>log verify</c>. They change nothing and take no lock.</summary>
 internal static class LogCommand
 {
     public static Subcommand Subcommand => new("log", "Shows or verifies a node's files, and changes nothing.", syntax =>

@@ -35,7 +35,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             if (!_backups.TryGetValue(name, out StoredBackup? backup))
                 _backups[name] = backup = new StoredBackup(store, name, isMarked: false);
 
-            // The description is at the beginning, but finding a group's position may mean downloading the others.
+            // The manifest is at the beginning, but finding a group's position may mean downloading the others.
             if (backup.Summary?.Contents is { } contents && contents.Groups.Any(saved => saved.ShortId == group)
                 && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime
                 && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))

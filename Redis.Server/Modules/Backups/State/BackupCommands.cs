@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// RAFT.BACKUP and RAFT.RESTORE: what "backup" and "restore" of the program, and nodes with backup-every, tell the
-/// cluster.
+/// RAFT.BACKUP and RAFT.RESTORE: the logged commands with which the tools, the backup schedule and the log archiver
+/// change the replicated state.
 /// </summary>
 internal static class BackupCommands
 {
@@ -20,7 +20,10 @@ internal static class BackupCommands
         RestoreRow,
     ];
 
-    /// <summary>BEGIN node milliseconds: 1 if this node is to do it now. DONE: there is one.</summary>
+    /// <summary>
+    /// BEGIN node interval: acquires or renews the lease for a scheduled backup, and replies 1 on success. DONE:
+    /// records a completed backup. ARCHIVED|GAP term index time: advances the archive's checkpoint.
+    /// </summary>
     private static void Backup(CommandContext context, CommandArgs args)
     {
         if (args.Count == 4 && args.Is(1, "begin"u8))
@@ -51,8 +54,8 @@ internal static class BackupCommands
     }
 
     /// <summary>
-    /// BEGIN [REPLACE]: its number, which the others name. PIECE number offset bytes: 1 if the next had better wait.
-    /// CHECK, END and ABORT.
+    /// BEGIN [REPLACE] replies with the restore's id. PIECE id offset bytes replies 1 if the sender should slow down.
+    /// CHECK id waits for the loading, END id switches to the new data, and ABORT cancels.
     /// </summary>
     private static void Restore(CommandContext context, CommandArgs args)
     {
@@ -72,7 +75,7 @@ internal static class BackupCommands
         }
         else if (args.Count > 2 && !context.TryInteger(args[2], out number))
         {
-            // It has been said.
+            // TryInteger has written the error.
         }
         else if (args.Count == 5 && args.Is(1, "piece"u8))
         {
@@ -102,7 +105,7 @@ internal static class BackupCommands
             context.Reply.Error(error);
     }
 
-    /// <summary>As it fits between blanks.</summary>
+    /// <summary>Sanitizes a node's name for the space-separated snapshot field.</summary>
     private static string NameOf(ReadOnlySpan<byte> name) =>
         System.Text.Encoding.Latin1.GetString(name[..Math.Min(name.Length, 64)]).Replace(' ', '_');
 }

@@ -14,7 +14,7 @@ internal sealed class BackupOrigins(CommandContext context) : ISnapshotPart
 
     private string[] _origins = [];
 
-    /// <summary>Those that an RDB file names.</summary>
+    /// <summary>The origins that an RDB file records.</summary>
     public static string[] In(RdbExtras extras) => Words(extras, Field);
 
     public void Save(RdbExtras extras)

@@ -5,10 +5,10 @@ internal static class BackupParts
 {
     extension(CommandContext context)
     {
-        /// <summary>A backup whose data take the place of the cluster's.</summary>
+        /// <summary>The restore in progress, if any.</summary>
         public Restoring Restoring => context.Parts.Get(static own => new Restoring(own));
 
-        /// <summary>When the cluster was last backed up, and who is at it.</summary>
+        /// <summary>The time of the last backup, and the lease for the next.</summary>
         public BackupTimes BackupTimes => context.Parts.Get(static own => new BackupTimes(own));
 
         /// <summary>How far the log is archived.</summary>

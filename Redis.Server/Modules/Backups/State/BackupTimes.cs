@@ -4,18 +4,18 @@ using System.Text;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// When the cluster was last backed up, and which node is at it: so that one does it, whichever are up. Part of the
+/// The time of the last backup, and a lease that lets exactly one node take the next scheduled one. Part of the
 /// replicated state.
 /// </summary>
 internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-backup";
 
-    // Who is silent for so long has ended; it says every few seconds that it goes on.
+    // The holder renews the lease every few seconds.
     private const long SilenceMilliseconds = 15_000;
 
-    // The node that made the last one is the next, too, unless it is late by this part of the interval: a directory of
-    // its own then has them all.
+    // Other nodes wait for this fraction of the interval longer than the node that took the last backup. So all backups
+    // end up in one directory, even if it is not shared.
     private const int LatePart = 10;
 
     private string _node = "";
@@ -23,11 +23,11 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     private long _heardAt;
     private long _lastAt;
 
-    /// <summary>Cluster time of the last one, in milliseconds; 0: none is known of. Any thread.</summary>
+    /// <summary>The cluster time of the last backup, in milliseconds; 0 if none is known. Any thread.</summary>
     public long LastAt => Volatile.Read(ref _lastAt);
 
-    /// <summary>Whether a node is to back the cluster up now, or to go on with that.</summary>
-    /// <param name="node">Its name.</param>
+    /// <summary>Acquires or renews the lease; false if no backup is due, or another node holds it.</summary>
+    /// <param name="node">The node's name.</param>
     /// <param name="interval">Milliseconds from one backup to the next.</param>
     public bool TryBegin(string node, long interval)
     {
@@ -41,7 +41,7 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
         return true;
     }
 
-    /// <summary>There is one as of now.</summary>
+    /// <summary>Records that a backup has completed now.</summary>
     public void Done()
     {
         _isRunning = false;

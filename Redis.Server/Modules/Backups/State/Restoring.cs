@@ -1,21 +1,21 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>How far a restore has come.</summary>
-/// <param name="Received">Bytes of the backup so far.</param>
-/// <param name="ActiveAt">Cluster time of its last entry.</param>
+/// <summary>The progress of a restore.</summary>
+/// <param name="Received">The bytes received so far.</param>
+/// <param name="ActiveAt">The cluster time of its latest entry.</param>
 internal sealed record RestoreProgress(long Received, long ActiveAt)
 {
     public double IdleSeconds(long now) => Math.Max(0, now - ActiveAt) / 1000.0;
 
-    /// <summary>What an operator has to know while it is unfinished.</summary>
+    /// <summary>The warning that is shown while the restore is unfinished.</summary>
     public string Warning(long now) => FormattableString.Invariant(
         $"a restore is unfinished, and writes are refused. {Received} bytes have arrived, the last {IdleSeconds(now):0} s ago")
         + ". If it was interrupted, run restore again, or keep the present data with RAFT.RESTORE ABORT";
 }
 
 /// <summary>
-/// A backup whose data take the place of the cluster's: its RDB file comes in pieces by entries of the log, and the
-/// cluster's own data stay until it is whole. Application's turn only, unless a member says otherwise.
+/// The replicated state of a restore. The backup's RDB file arrives in log entries, and replaces the data only when it
+/// is complete. Apply thread only, unless a member says otherwise.
 /// </summary>
 internal sealed class Restoring(CommandContext context)
 {
@@ -26,21 +26,21 @@ internal sealed class Restoring(CommandContext context)
     private volatile RestoreProgress _progress = new(0, 0);
     private long _ended;
 
-    /// <summary>Whether one is under way, so that clients may not write. Any thread.</summary>
+    /// <summary>Whether a restore is in progress, during which clients cannot write. Any thread.</summary>
     public bool IsOn => Volatile.Read(ref _copy) is { } copy && copy == context.Replacement.Copy;
 
-    /// <summary>Null when none is under way. Any thread.</summary>
+    /// <summary>Null unless a restore is in progress. Any thread.</summary>
     public RestoreProgress? Progress => IsOn ? _progress : null;
 
-    /// <summary>Raised when one has begun.</summary>
+    /// <summary>Raised when a restore starts.</summary>
     public event Action? Begun;
 
-    /// <summary>Raised when one has ended, with whether the backup has replaced the data.</summary>
+    /// <summary>Raised when a restore ends, with whether the backup has replaced the data.</summary>
     public event Action<bool>? Ended;
 
-    /// <summary>Begins one in the place of an unfinished one. Answers its number, or 0 with an error.</summary>
-    /// <param name="replaces">Whether the cluster may have keys, which are lost.</param>
-    /// <param name="error">Why it cannot begin.</param>
+    /// <summary>Starts a restore, which replaces an unfinished one. Returns its id, or 0 with an error.</summary>
+    /// <param name="replaces">Whether existing keys may be deleted.</param>
+    /// <param name="error">The error reply if it cannot start.</param>
     public long Begin(bool replaces, out string error)
     {
         error = context.IsCopy ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
@@ -56,7 +56,7 @@ internal sealed class Restoring(CommandContext context)
         return _number;
     }
 
-    /// <summary>Takes the next bytes of the file; they may come twice. Answers an error, or null.</summary>
+    /// <summary>Adds a chunk, and ignores one that was sent again. Returns an error reply, or null.</summary>
     public string? Add(long number, long offset, ReadOnlySpan<byte> piece)
     {
         if (Find(number) is not { } copy)
@@ -74,20 +74,20 @@ internal sealed class Restoring(CommandContext context)
         return copy.Refusal is { } refusal ? $"ERR {refusal}" : null;
     }
 
-    /// <summary>Whether more pieces than these would have to wait. It need not be the same on every node.</summary>
+    /// <summary>Whether the sender should slow down. This is local to the node, and affects only the reply.</summary>
     public bool IsFull => Volatile.Read(ref _copy) is { IsFull: true };
 
-    /// <summary>Waits until all keys are made. Answers an error, or null: then nothing is in the way.</summary>
+    /// <summary>
+    /// Waits until the file is loaded. Returns an error reply, or null if <see cref="End"/> can follow.
+    /// </summary>
     public string? Complete(long number) => Find(number) is not { } copy ? NotOn
         : copy.Complete() is { } refusal ? $"ERR {refusal}" : null;
 
-    /// <summary>
-    /// The data are the cluster's from here on, and so are the users, functions and scripts. Answers an error, or null.
-    /// </summary>
+    /// <summary>Switches to the restored keys, users, functions and scripts. Returns an error reply, or null.</summary>
     public string? End(long number)
     {
         if (Find(number) is not { } copy)
-            return number == _ended && !IsOn ? null : NotOn; // the order may come twice
+            return number == _ended && !IsOn ? null : NotOn; // END is idempotent
 
         string? refusal = context.Replacement.Adopt(copy);
         if (refusal is null)
@@ -103,7 +103,7 @@ internal sealed class Restoring(CommandContext context)
         return refusal is null ? null : $"ERR {refusal}";
     }
 
-    /// <summary>The cluster keeps its own data.</summary>
+    /// <summary>Cancels the restore, and keeps the current data.</summary>
     public void GiveUp() => Close(isRestored: false);
 
     private void Close(bool isRestored)
