@@ -32,7 +32,7 @@ internal sealed class IdleCompactionTests
     {
         Load();
         Assert.That(_heap.Compactions, Is.Zero, "during the load");
-        Pass(IdleCompaction.CalmLooks - 1);
+        Pass(IdleCompaction.IdleChecks - 1);
         Assert.That(_heap.Compactions, Is.Zero, "a moment of calm may be a gap in the load");
         Pass(seconds: 1);
         Assert.That((_heap.Collections, _heap.Compactions), Is.EqualTo((1, 0)), "garbage is collected first");
@@ -68,15 +68,15 @@ internal sealed class IdleCompactionTests
         for (int second = 0; second < 20; second++)
             Pass(IdleCompaction.Interval + TimeSpan.FromMilliseconds(51), TimeSpan.Zero);
         Assert.That(_heap.Compactions, Is.Zero);
-        Pass(IdleCompaction.CalmLooks + 1);
+        Pass(IdleCompaction.IdleChecks + 1);
         Assert.That(_heap.Compactions, Is.EqualTo(1));
     }
 
     [Test]
     public void A_compaction_that_would_free_little_is_skipped()
     {
-        _heap.Live = 115_000_000; // a million strings, and the gaps that a load of them leaves
-        _heap.Spare = 12_000_000;
+        _heap.UsedBytes = 115_000_000; // a million strings, and the gaps that a load of them leaves
+        _heap.ReclaimableBytes = 12_000_000;
         Load();
         Pass(seconds: 100);
         Assert.That((_heap.Collections, _heap.Compactions), Is.EqualTo((1, 0)));
@@ -85,7 +85,7 @@ internal sealed class IdleCompactionTests
     [Test]
     public void A_heap_that_would_take_too_long_is_left_as_it_is()
     {
-        _heap.Live = 251_000_000; // a millisecond a megabyte is assumed
+        _heap.UsedBytes = 251_000_000; // a millisecond a megabyte is assumed
         Load();
         Pass(seconds: 20);
         Assert.That(_heap.Compactions, Is.Zero);
@@ -97,14 +97,14 @@ internal sealed class IdleCompactionTests
     [Test]
     public void The_duration_of_a_compaction_predicts_the_next_one()
     {
-        _heap.Live = 100_000_000;
+        _heap.UsedBytes = 100_000_000;
         _heap.Pause = TimeSpan.FromMilliseconds(260); // slower than was assumed
         Load();
         Pass(seconds: 20);
         Load();
         Pass(seconds: 20);
         Assert.That(_heap.Compactions, Is.EqualTo(1), "the second would take as long");
-        _heap.Live = 90_000_000;
+        _heap.UsedBytes = 90_000_000;
         Pass(seconds: 1);
         Assert.That(_heap.Compactions, Is.EqualTo(2));
     }
@@ -112,7 +112,7 @@ internal sealed class IdleCompactionTests
     [Test]
     public void Garbage_of_one_large_value_does_not_keep_the_heap_from_being_compacted()
     {
-        _heap.Live = 1_200_000_000;
+        _heap.UsedBytes = 1_200_000_000;
         _heap.Garbage = 1_190_000_000;
         Load();
         Pass(seconds: 10);
@@ -122,7 +122,7 @@ internal sealed class IdleCompactionTests
     [Test]
     public void A_large_heap_without_garbage_is_collected_once_per_load()
     {
-        _heap.Live = 1_200_000_000;
+        _heap.UsedBytes = 1_200_000_000;
         for (int load = 1; load <= 3; load++)
         {
             Load();
@@ -134,7 +134,7 @@ internal sealed class IdleCompactionTests
     /// <summary>A second of work that leaves garbage.</summary>
     private void Load()
     {
-        _heap.Allocated += IdleCompaction.Worthwhile + 1;
+        _heap.Allocated += IdleCompaction.MinAllocatedBytes + 1;
         Pass(IdleCompaction.Interval, work: TimeSpan.FromMilliseconds(200));
     }
 
@@ -148,7 +148,7 @@ internal sealed class IdleCompactionTests
     {
         _heap.Clock += time;
         _heap.ProcessorTime += work;
-        _compaction.Look();
+        _compaction.Check();
     }
 
     private sealed class Heap : IManagedHeap
@@ -159,9 +159,9 @@ internal sealed class IdleCompactionTests
 
         public long Allocated { get; set; }
 
-        public long Live { get; set; } = 1_000_000;
+        public long UsedBytes { get; set; } = 1_000_000;
 
-        public long Spare { get; set; } = 100_000_000;
+        public long ReclaimableBytes { get; set; } = 100_000_000;
 
         public TimeSpan Pause { get; set; } = TimeSpan.FromMilliseconds(1);
 
@@ -172,10 +172,10 @@ internal sealed class IdleCompactionTests
 
         public int Compactions { get; private set; }
 
-        public void BeginToCollect()
+        public void StartBackgroundCollection()
         {
             Collections++;
-            Live -= Garbage;
+            UsedBytes -= Garbage;
             Garbage = 0;
         }
 

@@ -54,14 +54,16 @@ internal sealed class SubcommandSyntaxTests
     public void InvalidArguments_AreNamed(string line, string reason)
     {
         string[] words = line.Split(' ');
-        string report = Assert.Throws<ConfigurationException>(() => Tool.Run(words[0], words[1..], TextWriter.Null))!.Report;
+        string report =
+            Assert.Throws<ConfigurationException>(() => Tool.Run(words[0], words[1..], TextWriter.Null))!.Report;
         Assert.That(report, Does.Contain(reason).And.Contain("--help").And.Not.Contain("secret"));
     }
 
     [Test]
     public void AValue_IsTakenLiterally()
     {
-        string[] passwords = ["-h", "--help", "--", "--tls", "--user=x", "@file", "a=b:c", "=", " a b ", "\"a\"", "", "a\udcff"];
+        string[] passwords =
+            ["-h", "--help", "--", "--tls", "--user=x", "@file", "a=b:c", "=", " a b ", "\"a\"", "", "a\udcff"];
         foreach (string password in passwords)
         {
             Assert.That(Parse("--password", password, "--user", "me").Password, Is.EqualTo(password));

@@ -5,13 +5,13 @@ namespace Redis.Server;
 /// </summary>
 internal static class ArgumentBytes
 {
-    private const string AsGiven = "/proc/self/cmdline";
-    private const char Lost = '\uFFFD';
+    private const string RawArguments = "/proc/self/cmdline";
+    private const char ReplacementCharacter = '\uFFFD';
 
     /// <summary>The arguments with their original bytes, if the system provides them.</summary>
     public static string[] Restore(string[] arguments) =>
-        arguments.Any(argument => argument.Contains(Lost)) && File.Exists(AsGiven)
-            ? Last(arguments.Length, File.ReadAllBytes(AsGiven)) : arguments;
+        arguments.Any(argument => argument.Contains(ReplacementCharacter)) && File.Exists(RawArguments)
+            ? Last(arguments.Length, File.ReadAllBytes(RawArguments)) : arguments;
 
     /// <summary>
     /// The last <paramref name="count"/> null-terminated strings. Those before them are the executable and the

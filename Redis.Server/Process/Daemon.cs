@@ -17,17 +17,17 @@ internal static partial class Daemon
     public const string DefaultPidFile = "/var/run/redis.pid";
 
     /// <summary>The environment variable that marks the child.</summary>
-    private const string Variable = "REDIS_RAFT_DAEMON";
+    private const string ChildVariable = "REDIS_RAFT_DAEMON";
 
     /// <summary>Whether this process is the detached child.</summary>
-    public static bool IsThis => Environment.GetEnvironmentVariable(Variable) is { Length: > 0 };
+    public static bool IsThis => Environment.GetEnvironmentVariable(ChildVariable) is { Length: > 0 };
 
     /// <summary>
     /// Whether this process must launch a child. It does not under a supervisor that waits for it: systemd, as in
     /// Redis, or <c>local-cluster</c>.
     /// </summary>
     public static bool IsWanted(ServerOptions options) => options.Daemonize
-        && new[] { Variable, ServiceNotification.SocketVariable, LocalNode.StopWithParent }
+        && new[] { ChildVariable, ServiceNotification.SocketVariable, LocalNode.StopWithParent }
             .All(name => string.IsNullOrEmpty(Environment.GetEnvironmentVariable(name)));
 
     /// <summary>Starts the child, and returns the launcher's exit code.</summary>
@@ -51,17 +51,17 @@ internal static partial class Daemon
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        start.Environment[Variable] = "1";
+        start.Environment[ChildVariable] = "1";
         using Process process = Process.Start(start)!;
         using (Stream input = process.StandardInput.BaseStream)
             input.Write(ByteText.Bytes(standardInput));
         using MemoryStream log = new();
         Stream output = process.StandardOutput.BaseStream;
-        for (int said = output.ReadByte(); said >= 0; said = output.ReadByte())
+        for (int next = output.ReadByte(); next >= 0; next = output.ReadByte())
         {
-            if (said == LogSink.StartedMark)
+            if (next == LogSink.StartedMark)
                 return ExitCode.Success;
-            log.WriteByte((byte)said);
+            log.WriteByte((byte)next);
         }
 
         process.WaitForExit();
@@ -77,13 +77,13 @@ internal static partial class Daemon
     {
         if (!IsThis)
             return null;
-        Stream starter = Console.OpenStandardOutput();
+        Stream launcher = Console.OpenStandardOutput();
         _ = NewSession();
-        using SafeFileHandle nothing =
+        using SafeFileHandle devNull =
             File.OpenHandle("/dev/null", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
         for (int standard = 0; standard <= 2; standard++)
-            _ = Duplicate(nothing, standard);
-        return starter;
+            _ = Duplicate(devNull, standard);
+        return launcher;
     }
 
     [LibraryImport("libc", EntryPoint = "setsid")]

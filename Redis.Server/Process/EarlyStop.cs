@@ -8,8 +8,8 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class EarlyStop : IDisposable
 {
-    private readonly PosixSignalRegistration _terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, End);
-    private readonly PosixSignalRegistration _interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, End);
+    private readonly PosixSignalRegistration _terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Exit);
+    private readonly PosixSignalRegistration _interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Exit);
 
     /// <summary>Removes the handlers.</summary>
     public void Dispose()
@@ -18,5 +18,5 @@ internal sealed class EarlyStop : IDisposable
         _interrupt.Dispose();
     }
 
-    private static void End(PosixSignalContext context) => Environment.Exit(ExitCode.Success);
+    private static void Exit(PosixSignalContext context) => Environment.Exit(ExitCode.Success);
 }

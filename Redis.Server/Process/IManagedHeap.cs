@@ -13,13 +13,13 @@ internal interface IManagedHeap
     long Allocated { get; }
 
     /// <summary>Bytes in use, garbage included.</summary>
-    long Live { get; }
+    long UsedBytes { get; }
 
-    /// <summary>Starts a background collection. <see cref="Live"/> drops when it has finished.</summary>
-    void BeginToCollect();
+    /// <summary>Starts a background collection. <see cref="UsedBytes"/> drops when it has finished.</summary>
+    void StartBackgroundCollection();
 
     /// <summary>Committed but unused bytes at the last collection, which a compaction would release.</summary>
-    long Spare { get; }
+    long ReclaimableBytes { get; }
 
     /// <summary>Runs a blocking, compacting collection, and returns the length of the pause.</summary>
     TimeSpan Compact();

@@ -11,7 +11,7 @@ internal sealed class IdleCompaction : IDisposable
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     /// <summary>The allocation since the last collection below which another is not worth its cost.</summary>
-    public const long Worthwhile = 16_000_000;
+    public const long MinAllocatedBytes = 16_000_000;
 
     /// <summary>The share of processor time up to which the node counts as idle.</summary>
     private const double IdleShare = 0.05;
@@ -20,74 +20,74 @@ internal sealed class IdleCompaction : IDisposable
     /// A timer that is later than this indicates an overloaded machine, on which a pause would last much longer than
     /// predicted.
     /// </summary>
-    private static readonly TimeSpan MostLateness = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan MaxTimerDelay = TimeSpan.FromMilliseconds(50);
 
     /// <summary>How many checks in a row must find the node idle.</summary>
-    public const int CalmLooks = 2;
+    public const int IdleChecks = 2;
 
     // The pause is roughly proportional to the used bytes. Until one is measured, assume 1 ms per megabyte.
-    private const double FirstGuess = 1e-9;
+    private const double InitialSecondsPerByte = 1e-9;
 
     private readonly IManagedHeap _heap;
-    private readonly Func<TimeSpan> _longestPause;
+    private readonly Func<TimeSpan> _maxPause;
     private TimeSpan _processorTime;
-    private TimeSpan _lookedAt;
-    private int _calm;
+    private TimeSpan _checkedAt;
+    private int _idleCount;
     private long _compactedAt;
     private long _collectedAt;
-    private double _secondsAByte = FirstGuess;
+    private double _secondsPerByte = InitialSecondsPerByte;
     private Timer? _timer;
 
     /// <param name="heap">The heap to compact.</param>
-    /// <param name="longestPause">The longest predicted pause that is acceptable.</param>
-    public IdleCompaction(IManagedHeap heap, Func<TimeSpan> longestPause)
+    /// <param name="maxPause">The longest predicted pause that is acceptable.</param>
+    public IdleCompaction(IManagedHeap heap, Func<TimeSpan> maxPause)
     {
         _heap = heap;
-        _longestPause = longestPause;
-        (_processorTime, _lookedAt, _compactedAt, _collectedAt) =
+        _maxPause = maxPause;
+        (_processorTime, _checkedAt, _compactedAt, _collectedAt) =
             (heap.ProcessorTime, heap.Clock, heap.Allocated, heap.Allocated);
     }
 
     /// <summary>Starts the periodic checks.</summary>
-    public void Start() => _timer = new Timer(_ => LookAgainAndAgain(), null, Interval, Timeout.InfiniteTimeSpan);
+    public void Start() => _timer = new Timer(_ => OnTimer(), null, Interval, Timeout.InfiniteTimeSpan);
 
     public void Dispose() => _timer?.Dispose();
 
     /// <summary>Runs at every <see cref="Interval"/>: compacts if the node has been idle for long enough.</summary>
-    public void Look()
+    public void Check()
     {
         TimeSpan processorTime = _heap.ProcessorTime;
-        bool isCalm = processorTime - _processorTime < Interval * IdleShare
-            && _heap.Clock - _lookedAt < Interval + MostLateness;
+        bool isIdle = processorTime - _processorTime < Interval * IdleShare
+            && _heap.Clock - _checkedAt < Interval + MaxTimerDelay;
         _processorTime = processorTime;
-        _calm = isCalm ? _calm + 1 : 0;
-        if (_calm >= CalmLooks && _heap.Allocated - _compactedAt > Worthwhile)
-            GiveBack();
+        _idleCount = isIdle ? _idleCount + 1 : 0;
+        if (_idleCount >= IdleChecks && _heap.Allocated - _compactedAt > MinAllocatedBytes)
+            ReleaseMemory();
 
-        _lookedAt = _heap.Clock;
+        _checkedAt = _heap.Clock;
     }
 
     /// <summary>
     /// A background collection is usually enough. Compaction follows only if it would release a quarter of the heap
     /// with a short pause.
     /// </summary>
-    private void GiveBack()
+    private void ReleaseMemory()
     {
-        if (_heap.Allocated - _collectedAt > Worthwhile)
+        if (_heap.Allocated - _collectedAt > MinAllocatedBytes)
         {
-            _heap.BeginToCollect();
+            _heap.StartBackgroundCollection();
             _collectedAt = _heap.Allocated;
         }
-        else if (_heap.Spare > Math.Max(Worthwhile, _heap.Live / 4)
-            && _heap.Live * _secondsAByte < _longestPause().TotalSeconds)
+        else if (_heap.ReclaimableBytes > Math.Max(MinAllocatedBytes, _heap.UsedBytes / 4)
+            && _heap.UsedBytes * _secondsPerByte < _maxPause().TotalSeconds)
         {
             Compact();
         }
     }
 
-    private void LookAgainAndAgain()
+    private void OnTimer()
     {
-        Look();
+        Check();
         try
         {
             _timer!.Change(Interval, Timeout.InfiniteTimeSpan);
@@ -101,7 +101,7 @@ internal sealed class IdleCompaction : IDisposable
     private void Compact()
     {
         TimeSpan paused = _heap.Compact();
-        _secondsAByte = paused.TotalSeconds / Math.Max(_heap.Live, 1);
+        _secondsPerByte = paused.TotalSeconds / Math.Max(_heap.UsedBytes, 1);
         _compactedAt = _heap.Allocated;
         _processorTime = _heap.ProcessorTime;
     }

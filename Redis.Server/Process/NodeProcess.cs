@@ -22,17 +22,17 @@ internal sealed class NodeProcess(
     /// <summary>Runs the node until it is stopped or fails, and returns the exit code.</summary>
     public async Task<int> RunAsync()
     {
-        using Stream? starter = Daemon.Detach();
+        using Stream? launcher = Daemon.Detach();
         LogSink sink;
         try
         {
-            sink = new LogSink(options, starter);
+            sink = new LogSink(options, launcher);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             string reason = $"Can't open the log file: {e.Message}\n";
             await Console.Error.WriteAsync(reason).ConfigureAwait(false);
-            starter?.Write(Encoding.UTF8.GetBytes(reason));
+            launcher?.Write(Encoding.UTF8.GetBytes(reason));
             return ExitCode.BadOptions;
         }
         using (sink)
@@ -43,7 +43,7 @@ internal sealed class NodeProcess(
     private async Task<int> RunAsync(LogSink sink, ILoggerFactory loggers)
     {
         ILogger logger = loggers.CreateLogger<NodeProcess>();
-        AnnounceStart(logger);
+        LogStartup(logger);
         using PosixSignalRegistration terminate = StopOn(PosixSignal.SIGTERM, sink, logger);
         using PosixSignalRegistration interrupt = StopOn(PosixSignal.SIGINT, sink, logger);
         using PosixSignalRegistration hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP,
@@ -85,7 +85,7 @@ internal sealed class NodeProcess(
             logger.LogWarning("Redis on Raft is now ready to exit, bye bye...");
             return ExitCode.Success;
         }
-        catch (Exception e) when (CodeOf(e) is { } code)
+        catch (Exception e) when (ExitCodeOf(e) is { } code)
         {
             logger.LogError("{Reason}", e.Message);
             return code;
@@ -101,7 +101,7 @@ internal sealed class NodeProcess(
         }
     }
 
-    private static int? CodeOf(Exception e) => e switch
+    private static int? ExitCodeOf(Exception e) => e switch
     {
         DataDirectoryLockedException => ExitCode.DirectoryLocked,
         LogDamagedException or SnapshotDamagedException or SnapshotRefusedException or ForeignFileException =>
@@ -167,19 +167,21 @@ internal sealed class NodeProcess(
         }
     }
 
-    private void AnnounceMemory(ILogger logger)
+    private void LogMemoryLimit(ILogger logger)
     {
-        long most = options.HeapLimit / 4 * 3;
-        logger.LogInformation("The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
+        long recommended = options.HeapLimit / 4 * 3;
+        logger.LogInformation(
+            "The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
             options.HeapLimit >> 20, options.Data.MaxMemory >> 20);
-        if (options.Data.MaxMemory == 0 || options.Data.MaxMemory > most)
+        if (options.Data.MaxMemory == 0 || options.Data.MaxMemory > recommended)
         {
-            logger.LogWarning("The process ends when its data outgrows its memory: set maxmemory to {Most} MB or less",
-                most >> 20);
+            logger.LogWarning(
+                "The process will crash if its data outgrows its memory: set maxmemory to {Most} MB or less",
+                recommended >> 20);
         }
     }
 
-    private void AnnounceStart(ILogger logger)
+    private void LogStartup(ILogger logger)
     {
         logger.LogInformation(
             "Redis on Raft {Version} is starting, pid={Pid}, port={Port}, data directory {Directory}",
@@ -195,7 +197,7 @@ internal sealed class NodeProcess(
         foreach (string name in options.UnknownModuleArguments)
             logger.LogWarning("The argument {Name} of loadmodule is no option and has no effect", name);
         if (options.HeapLimit > 0)
-            AnnounceMemory(logger);
+            LogMemoryLimit(logger);
         if (!options.Raft.LogFsync)
             logger.LogWarning("raft.log-fsync is no: a power failure may lose writes that were acknowledged");
         if (options.Raft.QuorumReads == QuorumReads.No)

@@ -11,12 +11,12 @@ internal sealed class RuntimeHeap : IManagedHeap
 
     public long Allocated => GC.GetTotalAllocatedBytes();
 
-    public long Live => GC.GetTotalMemory(forceFullCollection: false);
+    public long UsedBytes => GC.GetTotalMemory(forceFullCollection: false);
 
-    public long Spare => GC.GetGCMemoryInfo(GCKind.Any) is var last
+    public long ReclaimableBytes => GC.GetGCMemoryInfo(GCKind.Any) is var last
         ? last.TotalCommittedBytes - last.HeapSizeBytes + last.FragmentedBytes : 0;
 
-    public void BeginToCollect() => GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: false);
+    public void StartBackgroundCollection() => GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: false);
 
     public TimeSpan Compact()
     {

@@ -42,9 +42,9 @@ internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string A
 /// <summary>Discovers all groups of a cluster, each as its own leader describes it.</summary>
 internal static class ClusterMap
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Returns all groups, ordered by id. A group without slots is omitted if it does not reply.</summary>
     /// <param name="access">The credentials for all nodes.</param>
@@ -54,29 +54,29 @@ internal static class ClusterMap
         params IReadOnlyList<IReadOnlyList<string>> known)
     {
         Dictionary<string, MappedGroup> found = new(StringComparer.Ordinal);
-        HashSet<string> stopped = [];
-        Queue<MappedGroup> left = new(
+        HashSet<string> unreachable = [];
+        Queue<MappedGroup> pending = new(
             known.Select(nodes => new MappedGroup("", [.. nodes.Select(address => ("", address))], [])));
-        while (left.TryDequeue(out MappedGroup? group))
+        while (pending.TryDequeue(out MappedGroup? group))
         {
             bool isEmpty = group is { Id.Length: > 0, Slots: [] };
-            if (found.ContainsKey(group.Id) || (isEmpty && stopped.Contains(group.Id)))
+            if (found.ContainsKey(group.Id) || (isEmpty && unreachable.Contains(group.Id)))
                 continue;
 
             IReadOnlyList<MappedGroup> all;
             try
             {
-                all = AskLeader(access, group, isEmpty ? AnswerLimit : Patience);
+                all = AskLeader(access, group, isEmpty ? ReplyTimeout : LeaderTimeout);
             }
             catch (IOException) when (isEmpty)
             {
-                stopped.Add(group.Id);
+                unreachable.Add(group.Id);
                 continue;
             }
 
             found[all[0].Id] = all[0];
             foreach (MappedGroup other in all.Skip(1))
-                left.Enqueue(other);
+                pending.Enqueue(other);
         }
 
         return [.. found.Values.OrderBy(group => group.Id, StringComparer.Ordinal)];
@@ -85,23 +85,23 @@ internal static class ClusterMap
     /// <summary>Queries the leader of the one group that these nodes belong to.</summary>
     /// <exception cref="IOException">The group has no leader, or its nodes do not reply.</exception>
     public static MappedGroup AskGroup(NodeAccess access, IReadOnlyList<string> addresses) =>
-        AskLeader(access, new MappedGroup("", [.. addresses.Select(address => ("", address))], []), Patience)[0];
+        AskLeader(access, new MappedGroup("", [.. addresses.Select(address => ("", address))], []), LeaderTimeout)[0];
 
     /// <summary>Returns the leader's view of all groups, its own first.</summary>
-    private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, MappedGroup known, TimeSpan patience)
+    private static IReadOnlyList<MappedGroup> AskLeader(NodeAccess access, MappedGroup known, TimeSpan timeout)
     {
         long start = Stopwatch.GetTimestamp();
         IReadOnlyList<string> candidates = known.Addresses;
-        string trouble = "";
+        string failure = "";
         HashSet<string> denied = [];
-        while (Stopwatch.GetElapsedTime(start) < patience)
+        while (Stopwatch.GetElapsedTime(start) < timeout)
         {
             foreach (string address in candidates)
             {
                 (string host, int port) = HostPort.Parse(address);
                 try
                 {
-                    using RespClient client = access.Connect(host, port, AnswerLimit);
+                    using RespClient client = access.Connect(host, port, ReplyTimeout);
                     RespReply reply = client.Call("CLUSTER", "NODES");
                     if (reply.IsError)
                         throw new NodeRefusalException(address, reply.Text);
@@ -110,13 +110,13 @@ internal static class ClusterMap
                     if (isFromLeader)
                         return all;
 
-                    trouble = $"{address} knows no leader of its group";
+                    failure = $"{address} knows no leader of its group";
                     if (all.Count > 0) // a node that has just joined knows no members yet
                         candidates = all[0].Addresses; // try the other nodes too: this one may be partitioned
                 }
                 catch (IOException exception)
                 {
-                    trouble = exception is NodeRefusalException ? exception.Message : $"{address}: {exception.Message}";
+                    failure = exception is NodeRefusalException ? exception.Message : $"{address}: {exception.Message}";
                     if (exception is NodeRefusalException { IsDenial: true } && denied.Add(address)
                         && denied.IsSupersetOf(candidates))
                     {
@@ -125,9 +125,9 @@ internal static class ClusterMap
                 }
             }
 
-            Thread.Sleep(Pause);
+            Thread.Sleep(RetryInterval);
         }
 
-        throw new IOException(trouble);
+        throw new IOException(failure);
     }
 }

@@ -10,7 +10,7 @@ namespace Redis.Server.Tools;
 /// </summary>
 internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 {
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
@@ -19,7 +19,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static void Define(SubcommandSyntax syntax)
     {
         syntax.Describe("The exit code is 0 if it has a leader, and 6 if not.");
-        Lazy<IReadOnlyList<string>> node = syntax.Positional("host:port", "Any node.", SubcommandSyntax.Address, max: 1);
+        Lazy<IReadOnlyList<string>> node =
+            syntax.Positional("host:port", "Any node.", SubcommandSyntax.Address, max: 1);
         Lazy<bool> watch = syntax.Flag("--watch", "Refresh every second.");
         Lazy<bool> json = syntax.Flag("--json", "Write JSON.");
         Lazy<bool> canStop = syntax.Flag(
@@ -47,11 +48,11 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// <summary>--can-stop: whether the given node can be stopped now without an outage.</summary>
     private bool CanStop(TextWriter output)
     {
-        if (AskFirst(output, json: false) is not { } asked)
+        if (QuerySeed(output, json: false) is not { } seed)
             return false;
-        MemberStatus[] others = [.. AskOthers(asked).Where(member => member.IsVoting)];
+        MemberStatus[] others = [.. QueryPeers(seed).Where(member => member.IsVoting)];
         (bool canStop, string reason) = StopCheck.Decide(
-            asked.IsVoting, others.Length, others.Count(member => member.Info is not null), others.Count(IsReady));
+            seed.IsVoting, others.Length, others.Count(member => member.Info is not null), others.Count(IsReady));
         output.WriteLine($"{host}:{port} {(canStop ? "can be stopped" : "must not be stopped")}: {reason}");
         return canStop;
     }
@@ -63,7 +64,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         try
         {
             (string memberHost, int memberPort) = HostPort.Parse(member.Address);
-            using RespClient connection = access.Connect(memberHost, memberPort, AnswerLimit);
+            using RespClient connection = access.Connect(memberHost, memberPort, ReplyTimeout);
             return connection.Call("RAFT.HEALTH").Text.EndsWith(" ready", StringComparison.Ordinal);
         }
         catch (IOException)
@@ -73,10 +74,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     /// <summary>INFO raft of the given node. If it cannot be read, prints the reason and returns null.</summary>
-    private RaftInfo? AskFirst(TextWriter output, bool json)
+    private RaftInfo? QuerySeed(TextWriter output, bool json)
     {
-        RaftInfo? asked = RaftInfo.Ask(host, port, AnswerLimit, access, out string refusal);
-        if (asked is null)
+        RaftInfo? seed = RaftInfo.Ask(host, port, ReplyTimeout, access, out string refusal);
+        if (seed is null)
         {
             output.WriteLine(json
                 ? new JsonObject { ["error"] = refusal.Length > 0 ? refusal : "no answer" }.ToJsonString(Indented)
@@ -84,26 +85,26 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
                     ? $"{host}:{port} answers: {refusal}. For a password set REDISCLI_AUTH, or add --user and --password"
                 : $"{host}:{port} does not answer. If it needs TLS, add --tls and --cacert");
         }
-        return asked;
+        return seed;
     }
 
-    private IEnumerable<MemberStatus> AskOthers(RaftInfo asked) =>
-        asked.Members.Select(member => Ask(member, asked.Field("raft_dbid")));
+    private IEnumerable<MemberStatus> QueryPeers(RaftInfo seed) =>
+        seed.Members.Select(member => Ask(member, seed.Field("raft_dbid")));
 
     /// <summary>Prints the status, and returns whether there is a leader.</summary>
     private bool Show(TextWriter output, bool json)
     {
-        if (AskFirst(output, json) is not { } asked)
+        if (QuerySeed(output, json) is not { } seed)
             return false;
         List<MemberStatus> members =
-            [new(asked.NodeId, $"{host}:{port}", asked.IsVoting, asked, ""), .. AskOthers(asked)];
+            [new(seed.NodeId, $"{host}:{port}", seed.IsVoting, seed, ""), .. QueryPeers(seed)];
         members.Sort((a, b) => a.Id.CompareTo(b.Id));
         long lastIndex = members.Max(m => m.Info?.Number("raft_current_index") ?? 0);
-        long leader = LeaderOf(asked, members);
+        long leader = LeaderOf(seed, members);
         if (json)
             ShowJson(output, members, leader, lastIndex);
         else
-            ShowTable(output, asked, members, leader, lastIndex);
+            ShowTable(output, seed, members, leader, lastIndex);
         if (!json)
             ShowGroups(output);
         output.Flush();
@@ -114,7 +115,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     {
         string refusal = "";
         RaftInfo? answer = HostPort.TryParse(member.Address, out string memberHost, out int memberPort)
-            ? RaftInfo.Ask(memberHost, memberPort, AnswerLimit, access, out refusal)
+            ? RaftInfo.Ask(memberHost, memberPort, ReplyTimeout, access, out refusal)
             : null;
         return MemberStatus.Of(member, clusterId, answer, refusal);
     }
@@ -123,17 +124,17 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// The id of the leader in the highest term, or 0. A partitioned leader of an earlier term may still claim to lead.
     /// If the leader is unreachable from here, as behind a forwarded port, the seed node's report counts.
     /// </summary>
-    private static long LeaderOf(RaftInfo asked, List<MemberStatus> members)
+    private static long LeaderOf(RaftInfo seed, List<MemberStatus> members)
     {
         long term = members.Max(m => m.Info?.Term ?? 0);
         return members.Find(m => m.Info is { IsLeader: true } info && info.Term == term)?.Id
-            ?? (asked.Term == term ? members.Find(m => m.Info is null && m.Id == asked.LeaderId)?.Id : null)
+            ?? (seed.Term == term ? members.Find(m => m.Info is null && m.Id == seed.LeaderId)?.Id : null)
             ?? 0;
     }
 
     private static void ShowJson(TextWriter output, List<MemberStatus> members, long leader, long lastIndex)
     {
-        // JsonArray.Add&lt;T&gt; needs reflection, which the native AOT build lacks.
+        // JsonArray.Add<T> needs reflection, which the native AOT build lacks.
         JsonArray rows = new([.. members.Select(member => (JsonNode)member.ToJson(member.Id == leader, lastIndex))]);
         output.WriteLine(rows.ToJsonString(Indented));
     }
@@ -141,7 +142,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// <summary>Prints a line for each group of a sharded cluster.</summary>
     private void ShowGroups(TextWriter output)
     {
-        IReadOnlyList<GroupStatus> groups = GroupStatus.Ask(host, port, access, AnswerLimit);
+        IReadOnlyList<GroupStatus> groups = GroupStatus.Ask(host, port, access, ReplyTimeout);
         if (groups.Count == 0)
             return;
         output.WriteLine();
@@ -151,16 +152,16 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     private static void ShowTable(
-        TextWriter output, RaftInfo asked, List<MemberStatus> members, long leader, long lastIndex)
+        TextWriter output, RaftInfo seed, List<MemberStatus> members, long leader, long lastIndex)
     {
         string leading = leader > 0 ? $"node {leader}" : "none";
-        string name = asked.Field("raft_cluster_name") is { Length: > 0 } given ? $" ({given})" : "";
-        output.WriteLine(asked.IsUninitialized
+        string name = seed.Field("raft_cluster_name") is { Length: > 0 } given ? $" ({given})" : "";
+        output.WriteLine(seed.IsUninitialized
             ? "not a member of a cluster yet"
-            : $"cluster {asked.Field("raft_dbid")}{name}  term {asked.Term}  leader {leading}");
+            : $"cluster {seed.Field("raft_dbid")}{name}  term {seed.Term}  leader {leading}");
         foreach (string field in (string[])["raft_restore_warning", "raft_archive_warning"])
         {
-            if (asked.Field(field) is { Length: > 0 } warning)
+            if (seed.Field(field) is { Length: > 0 } warning)
                 output.WriteLine($"WARNING: {warning}");
         }
         output.WriteLine(MemberStatus.Headings);

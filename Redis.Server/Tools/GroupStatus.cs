@@ -12,34 +12,37 @@ namespace Redis.Server.Tools;
 /// <param name="Keys">The number of keys.</param>
 internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slots, int Leaving, long Keys)
 {
-    public static string Headings { get; } = $"{"group",-32} {"leader",-22} {"nodes",5} {"slots",6} {"leaving",8} {"keys",12}";
+    public static string Headings { get; } =
+        $"{"group",-32} {"leader",-22} {"nodes",5} {"slots",6} {"leaving",8} {"keys",12}";
 
     public string ToLine() => Leader.Length == 0
         ? $"{Id,-32} {"none answers",-22} {Nodes,5} {Slots,6}"
         : $"{Id,-32} {Leader,-22} {Nodes,5} {Slots,6} {Leaving,8} {Keys,12}";
 
     /// <summary>Queries all groups that a node knows; empty if its group is alone.</summary>
-    public static IReadOnlyList<GroupStatus> Ask(string host, int port, NodeAccess access, TimeSpan limit)
+    public static IReadOnlyList<GroupStatus> Ask(string host, int port, NodeAccess access, TimeSpan timeout)
     {
-        IReadOnlyList<IGrouping<string, string[]>> groups = NodesAt(host, port, access, limit);
-        return groups.Count > 1 ? [.. groups.Select(group => Ask([.. group], access, limit))] : [];
+        IReadOnlyList<IGrouping<string, string[]>> groups = NodesAt(host, port, access, timeout);
+        return groups.Count > 1 ? [.. groups.Select(group => Ask([.. group], access, timeout))] : [];
     }
 
-    private static GroupStatus Ask(List<string[]> nodes, NodeAccess access, TimeSpan limit)
+    private static GroupStatus Ask(List<string[]> nodes, NodeAccess access, TimeSpan timeout)
     {
         string id = nodes[0][0][..ShardGroup.IdLength];
         foreach (string address in nodes.Select(AddressOf))
         {
             (string host, int port) = HostPort.Parse(address);
-            if (RaftInfo.Ask(host, port, limit, access) is not { IsLeader: true } info || info.Field("raft_dbid") != id
-                || NodesAt(host, port, access, limit).FirstOrDefault(group => group.Key == id) is not { } own)
+            if (RaftInfo.Ask(host, port, timeout, access) is not { IsLeader: true } info
+                || info.Field("raft_dbid") != id
+                || NodesAt(host, port, access, timeout).FirstOrDefault(group => group.Key == id) is not { } own)
             {
                 continue;
             }
 
             string[] slots = SlotsOf(own);
             return new GroupStatus(id, address, own.Count(), CountOf(slots),
-                slots.Count(slot => slot.Contains("->-", StringComparison.Ordinal)), KeysAt(host, port, access, limit));
+                slots.Count(slot => slot.Contains("->-", StringComparison.Ordinal)),
+                KeysAt(host, port, access, timeout));
         }
 
         return new GroupStatus(id, "", nodes.Count, CountOf(SlotsOf(nodes)), 0, 0);
@@ -47,24 +50,24 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
 
     /// <summary>The fields of each line of CLUSTER NODES, by group id.</summary>
     private static IReadOnlyList<IGrouping<string, string[]>> NodesAt(string host, int port, NodeAccess access,
-        TimeSpan limit) =>
+        TimeSpan timeout) =>
     [
-        .. Call(host, port, access, limit, "CLUSTER", "NODES").Split('\n', StringSplitOptions.RemoveEmptyEntries)
+        .. Call(host, port, access, timeout, "CLUSTER", "NODES").Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries))
             .GroupBy(words => words[0][..ShardGroup.IdLength]),
     ];
 
-    private static long KeysAt(string host, int port, NodeAccess access, TimeSpan limit) =>
-        long.TryParse(Call(host, port, access, limit, "DBSIZE"), NumberStyles.None, CultureInfo.InvariantCulture,
+    private static long KeysAt(string host, int port, NodeAccess access, TimeSpan timeout) =>
+        long.TryParse(Call(host, port, access, timeout, "DBSIZE"), NumberStyles.None, CultureInfo.InvariantCulture,
             out long keys) ? keys : 0;
 
     /// <summary>The reply's text; empty after an error or a timeout.</summary>
-    private static string Call(string host, int port, NodeAccess access, TimeSpan limit,
+    private static string Call(string host, int port, NodeAccess access, TimeSpan timeout,
         params IReadOnlyList<string> words)
     {
         try
         {
-            using RespClient connection = access.Connect(host, port, limit);
+            using RespClient connection = access.Connect(host, port, timeout);
             return connection.Call(words) is { IsError: false } reply ? reply.Text : "";
         }
         catch (IOException)

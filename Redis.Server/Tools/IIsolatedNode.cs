@@ -1,9 +1,13 @@
 namespace Redis.Server.Tools;
 
-/// <summary>A node that works on a data directory without listening or connecting to peers. The host implements it.</summary>
+/// <summary>
+/// A node that works on a data directory without listening or connecting to peers. The host implements it.
+/// </summary>
 internal interface IIsolatedNode : IDisposable
 {
-    /// <summary>The Raft member, which runs after <see cref="OpenAsync"/> if the directory belongs to a cluster.</summary>
+    /// <summary>
+    /// The Raft member, which runs after <see cref="OpenAsync"/> if the directory belongs to a cluster.
+    /// </summary>
     IConsensus Consensus { get; }
 
     /// <summary>The replicated state.</summary>
@@ -19,7 +23,9 @@ internal interface IIsolatedNode : IDisposable
     Task OpenAsync();
 
     /// <summary>Forces a configuration of this node alone, applies the whole log, and writes a snapshot.</summary>
-    /// <exception cref="Raft.Storage.StorageException">The log cannot be applied, or the snapshot not written.</exception>
+    /// <exception cref="Raft.Storage.StorageException">
+    /// The log cannot be applied, or the snapshot not written.
+    /// </exception>
     Task RecoverAloneAsync();
 
     /// <summary>Bootstraps a new cluster from the directory's RDB file, and returns the cluster id.</summary>

@@ -8,8 +8,8 @@ namespace Redis.Server.Tools;
 /// <param name="addresses">The addresses of one or more of the group's nodes.</param>
 internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addresses) : IDisposable
 {
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(15);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     private RespClient? _connection;
     private int _next;
@@ -37,7 +37,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
         HashSet<string> denied = [];
         while (true)
         {
-            string trouble;
+            string failure;
             try
             {
                 _connection ??= Connect();
@@ -45,16 +45,16 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                 if (!reply.IsOfNonLeader && !reply.IsInDoubt)
                     return reply;
 
-                trouble = $"{Address} answers: {reply.Text}";
+                failure = $"{Address} answers: {reply.Text}";
                 if (reply.MovedTo is { } leader && leader != Address)
                 {
-                    Leave(leader);
+                    SwitchTo(leader);
                     if (Stopwatch.GetElapsedTime(start) < Patience / 2)
                         continue;
                 }
                 else
                 {
-                    Leave(Addresses[_next++ % Addresses.Count]); // it may be partitioned from the leader
+                    SwitchTo(Addresses[_next++ % Addresses.Count]); // it may be partitioned from the leader
                 }
             }
             catch (IOException exception)
@@ -65,14 +65,14 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                     throw;
                 }
 
-                trouble = $"{Address}: {exception.Message}";
-                Leave(Addresses[_next++ % Addresses.Count]);
+                failure = $"{Address}: {exception.Message}";
+                SwitchTo(Addresses[_next++ % Addresses.Count]);
             }
 
             if (Stopwatch.GetElapsedTime(start) > Patience)
-                throw new IOException(trouble);
+                throw new IOException(failure);
 
-            Thread.Sleep(Pause);
+            Thread.Sleep(RetryInterval);
         }
     }
 
@@ -81,10 +81,10 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     private RespClient Connect()
     {
         (string host, int port) = HostPort.Parse(Address);
-        return access.Connect(host, port, AnswerLimit);
+        return access.Connect(host, port, ReplyTimeout);
     }
 
-    private void Leave(string next)
+    private void SwitchTo(string next)
     {
         _connection?.Dispose();
         _connection = null;

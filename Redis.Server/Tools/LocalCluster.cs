@@ -26,8 +26,9 @@ internal sealed class LocalCluster : IDisposable
         ];
     }
 
-    public static Subcommand Subcommand => new("local-cluster", "Runs a cluster on this machine until Ctrl-C.", syntax =>
+    public static Subcommand Subcommand => new("local-cluster", "Runs a cluster on this machine.", syntax =>
     {
+        syntax.Describe("Ctrl-C stops it.");
         Func<ToolContext, LocalClusterPlan> plan = LocalClusterPlan.Define(syntax);
         syntax.Handle(context => context.RunUntilSignal(stop => Run(plan(context), context.Output, stop)));
     });
@@ -57,8 +58,8 @@ internal sealed class LocalCluster : IDisposable
                     [.. plan.EachGroup.Select(one => $"{LocalClusterPlan.Host}:{one.FirstPort}")]);
             }
 
-            cluster.Describe();
-            cluster.Follow();
+            cluster.PrintSummary();
+            cluster.Monitor();
             return ExitCode.Success;
         }
         catch (OperationCanceledException)
@@ -77,7 +78,7 @@ internal sealed class LocalCluster : IDisposable
         }
     }
 
-    private void Describe()
+    private void PrintSummary()
     {
         _output.WriteLine();
         _output.WriteLine($"{"node",-5} {"port",-6} {"role",-9} {"pid",-8} data directory");
@@ -87,7 +88,8 @@ internal sealed class LocalCluster : IDisposable
             {
                 RaftInfo? info = node.Ask();
                 changes.Observe(node.Number, info); // records what the table shows
-                _output.WriteLine($"{node.Number,-5} {node.Port,-6} {info?.Role ?? "?",-9} {node.ProcessId,-8} {node.Directory}");
+                _output.WriteLine(
+                    $"{node.Number,-5} {node.Port,-6} {info?.Role ?? "?",-9} {node.ProcessId,-8} {node.Directory}");
             }
         }
         NodeGroup first = _groups[0].Group;
@@ -109,31 +111,31 @@ internal sealed class LocalCluster : IDisposable
     }
 
     /// <summary>Reports exits and leader changes until the cluster is stopped.</summary>
-    private void Follow()
+    private void Monitor()
     {
-        HashSet<LocalNode> gone = [];
+        HashSet<LocalNode> exited = [];
         while (!_stop.WaitHandle.WaitOne(PollInterval))
         {
-            foreach ((LocalNode node, LocalClusterPlan plan, RoleChanges changes) in Watched())
+            foreach ((LocalNode node, LocalClusterPlan plan, RoleChanges changes) in AllNodes())
             {
-                if (node.HasExited && gone.Add(node))
+                if (node.HasExited && exited.Add(node))
                 {
-                    Tell($"node {node.Number} (pid {node.ProcessId}) ended with exit code {node.ExitCode}; start it again with");
+                    Report($"node {node.Number} (pid {node.ProcessId}) ended with exit code {node.ExitCode}; start it again with");
                     _output.WriteLine($"         {LocalNode.CommandLine(plan, node.Number)}");
                 }
                 // A node that was restarted by hand replies on the same port.
                 RaftInfo? info = RaftInfo.Ask(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
                 if (changes.Observe(node.Number, info) is { } change)
-                    Tell(change);
+                    Report(change);
             }
         }
     }
 
-    private IEnumerable<(LocalNode Node, LocalClusterPlan Plan, RoleChanges Changes)> Watched() =>
+    private IEnumerable<(LocalNode, LocalClusterPlan, RoleChanges)> AllNodes() =>
         _groups.Zip(_plan.EachGroup, (one, plan) => one.Group.Nodes.Select(node => (node, plan, one.Changes)))
             .SelectMany(group => group);
 
-    private void Tell(string what)
+    private void Report(string what)
     {
         _output.WriteLine($"{DateTime.Now.ToString("HH:mm:ss", CultureInfo.InvariantCulture)} {what}");
         _output.Flush();

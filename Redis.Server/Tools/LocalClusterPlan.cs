@@ -37,7 +37,9 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>The server to start, and its first arguments; by default this executable.</summary>
     public IReadOnlyList<string> Program { get; init; } = ThisProgram();
 
-    /// <summary>Declares the arguments of local-cluster, and returns the function that makes a plan from them.</summary>
+    /// <summary>
+    /// Declares the arguments of local-cluster, and returns the function that makes a plan from them.
+    /// </summary>
     public static Func<ToolContext, LocalClusterPlan> Define(SubcommandSyntax syntax)
     {
         Lazy<long?> nodes = syntax.Number("--nodes", "n", "Nodes in each group, an odd number. Default: 3.", 1, 99);
@@ -53,24 +55,29 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         }.Resolve(context.Modules);
     }
 
-    /// <summary>Validates the plan, and derives the password, TLS settings and metrics port from the nodes' options.</summary>
-    /// <exception cref="ConfigurationException">An argument is invalid, or the nodes would reject an option.</exception>
+    /// <summary>
+    /// Validates the plan, and derives the password, TLS settings and metrics port from the nodes' options.
+    /// </summary>
+    /// <exception cref="ConfigurationException">
+    /// An argument is invalid, or the nodes would reject an option.
+    /// </exception>
     public LocalClusterPlan Resolve(IReadOnlyList<ServerModule> modules)
     {
         if (Nodes % 2 == 0)
         {
-            throw Wrong($"nodes {Nodes}", $"use an odd number: {Nodes} nodes survive no more failures than {Nodes - 1}, "
+            throw Invalid(
+                $"nodes {Nodes}", $"use an odd number: {Nodes} nodes survive no more failures than {Nodes - 1}, "
                 + $"because a majority of {Nodes} is {(Nodes / 2) + 1}");
         }
         int processes = Groups * Nodes;
         if (FirstPort + processes - 1 > 65535)
-            throw Wrong($"port {FirstPort}", "the ports would end beyond 65535");
+            throw Invalid($"port {FirstPort}", "the ports would end beyond 65535");
         // A placeholder port satisfies the options that require TLS to be enabled.
         ServerOptions common =
             CommandLine.Parse(modules, ["--port", "0", "--tls-port", "1", .. NodeOptions], TextReader.Null);
         int metricsPort = (int)((common.Table.Find("metrics-port") as IntegerOption)?.Value ?? 0);
         if (metricsPort + processes - 1 > 65535)
-            throw Wrong($"metrics-port {metricsPort}", "the ports would end beyond 65535");
+            throw Invalid($"metrics-port {metricsPort}", "the ports would end beyond 65535");
         LocalClusterPlan plan = this with
         {
             Directory = Path.GetFullPath(Directory),
@@ -85,7 +92,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         List<string> tool = Password.Length > 0 ? ["-a", Password] : [];
         TlsSection tls = common.Tls;
         if (tls.CertFile.Length == 0)
-            return this with { Access = new NodeAccess("", Password, null), ToolOptions = Joined(tool) };
+            return this with { Access = new NodeAccess("", Password, null), ToolOptions = QuoteAll(tool) };
 
         string ca = tls.CaCertFile.Length > 0 ? common.PathOf(tls.CaCertFile) : "";
         string caDirectory = tls.CaCertDir.Length > 0 ? common.PathOf(tls.CaCertDir) : "";
@@ -98,14 +105,14 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             return this with
             {
                 Access = new NodeAccess("", Password, TlsSettings.Load(common).ClientTo),
-                ToolOptions = Joined(tool),
+                ToolOptions = QuoteAll(tool),
                 FullPaths = [.. common.Table.All.Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
                     .SelectMany(option => (string[])[$"--{option.Name}", common.PathOf(option.Text)])],
             };
         }
         catch (FormatException e)
         {
-            throw Wrong("tls-cert-file", e.Message);
+            throw Invalid("tls-cert-file", e.Message);
         }
     }
 
@@ -129,7 +136,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         option is "tls-cert-file" or "tls-key-file" or "tls-client-cert-file" or "tls-client-key-file"
             or "tls-ca-cert-file" or "tls-ca-cert-dir";
 
-    private static string Joined(List<string> words) => string.Concat(words.Select(word => " " + Words.Quote(word)));
+    private static string QuoteAll(List<string> words) => string.Concat(words.Select(word => " " + Words.Quote(word)));
 
     /// <summary>
     /// Creates the directories and checks the ports, so that problems are reported before anything starts.
@@ -153,7 +160,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                throw Wrong($"dir {Directory}", $"cannot be written ({e.Message}); choose another with --dir");
+                throw Invalid($"dir {Directory}", $"cannot be written ({e.Message}); choose another with --dir");
             }
         }
     }
@@ -202,10 +209,11 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         }
         catch (SocketException e)
         {
-            throw Wrong($"{option} {port}", $"cannot be listened on ({e.Message}); choose other ports with --{option}");
+            throw Invalid(
+                $"{option} {port}", $"cannot be listened on ({e.Message}); choose other ports with --{option}");
         }
     }
 
-    private static ConfigurationException Wrong(string what, string reason) =>
+    private static ConfigurationException Invalid(string what, string reason) =>
         new("local-cluster's arguments", 0, what, reason);
 }

@@ -16,8 +16,8 @@ internal sealed class LocalNode : IDisposable
     {
         (Number, Port, Directory) = (number, plan.PortOf(number), plan.DirectoryOf(number));
         (_process, _access) = (process, plan.Access);
-        process.OutputDataReceived += (_, line) => Keep(line.Data);
-        process.ErrorDataReceived += (_, line) => Keep(line.Data);
+        process.OutputDataReceived += (_, line) => RecordOutput(line.Data);
+        process.ErrorDataReceived += (_, line) => RecordOutput(line.Data);
         process.BeginOutputReadLine();
         process.BeginErrorReadLine();
     }
@@ -59,7 +59,7 @@ internal sealed class LocalNode : IDisposable
     public RespClient Connect(TimeSpan timeout) => _access.Connect(LocalClusterPlan.Host, Port, timeout);
 
     /// <summary>The reason why the node exited: its last output, or else the end of its log.</summary>
-    public string LastWords()
+    public string ExitReason()
     {
         _process.WaitForExit(); // waits for the rest of its output
         lock (_lastLines)
@@ -84,9 +84,9 @@ internal sealed class LocalNode : IDisposable
     }
 
     /// <summary>Waits for the process, and kills it after the timeout. False if it was killed.</summary>
-    public bool WaitForExit(TimeSpan limit)
+    public bool WaitForExit(TimeSpan timeout)
     {
-        if (_process.WaitForExit(limit))
+        if (_process.WaitForExit(timeout))
             return true;
         _process.Kill();
         return false;
@@ -94,7 +94,7 @@ internal sealed class LocalNode : IDisposable
 
     public void Dispose() => _process.Dispose();
 
-    private void Keep(string? line)
+    private void RecordOutput(string? line)
     {
         if (line is null)
             return;

@@ -8,8 +8,8 @@ namespace Redis.Server.Tools;
 /// <param name="Address">host:port.</param>
 /// <param name="IsVoting">Whether it is a voter, according to the node that was queried first.</param>
 /// <param name="Info">The member's INFO raft; null if it did not reply.</param>
-/// <param name="Trouble">The reason why <paramref name="Info"/> is null; otherwise empty.</param>
-internal sealed record MemberStatus(long Id, string Address, bool IsVoting, RaftInfo? Info, string Trouble)
+/// <param name="Failure">The reason why <paramref name="Info"/> is null; otherwise empty.</param>
+internal sealed record MemberStatus(long Id, string Address, bool IsVoting, RaftInfo? Info, string Failure)
 {
     /// <summary>The headings of the table.</summary>
     public static string Headings { get; } = $"{"node",-5} {"address",-22} {"role",-10} {"vote",-5} "
@@ -31,18 +31,18 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         return new MemberStatus(id, member.Address, member.IsVoting, trouble.Length == 0 ? answer : null, trouble);
     }
 
-    public long? Behind(long lastIndex) =>
+    public long? Lag(long lastIndex) =>
         Info is null ? null : Math.Max(0, lastIndex - Info.Number("raft_last_applied_index"));
 
     public string ToLine(bool leads, long lastIndex)
     {
         if (Info is null)
-            return $"{Id,-5} {Address,-22} {Trouble}";
+            return $"{Id,-5} {Address,-22} {Failure}";
 
         string role = Info.IsLeader && !leads ? "deposed" // another node leads in a later term
             : Info.IsLearner ? "learner" : Info.Role;
         return $"{Id,-5} {Address,-22} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
-            + $"{Info.Number("raft_last_applied_index"),10} {Behind(lastIndex),8} "
+            + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "
             + $"{InfoText.Human(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
             + $"{Info.Number("raft_fsync_avg_microseconds") + " µs",10} "
             + $"{(Info.Number("raft_disk_free_bytes") is >= 0 and long free ? InfoText.Human(free) : "unknown"),10}";
@@ -55,8 +55,8 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         ["voting"] = Info is null ? IsVoting : Info.IsVoting,
         ["leader"] = leads,
         ["answers"] = Info is not null,
-        ["trouble"] = Trouble.Length == 0 ? null : Trouble,
-        ["behind"] = Behind(lastIndex),
+        ["trouble"] = Failure.Length == 0 ? null : Failure,
+        ["behind"] = Lag(lastIndex),
         ["info"] = Info is null
             ? null
             : new JsonObject(Info.Fields.Select(field => KeyValuePair.Create(field.Key, (JsonNode?)field.Value))),

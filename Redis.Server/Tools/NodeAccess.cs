@@ -19,7 +19,7 @@ internal sealed class NodeRefusalException(string address, string answer) : IOEx
 internal sealed record NodeAccess(string User, string Password, Func<string, SslClientAuthenticationOptions>? Tls)
 {
     // Like redis-cli, a tool ignores this error, because REDISCLI_AUTH may be meant for other nodes.
-    private const string NoneNeeded = "ERR AUTH <password> called without any password";
+    private const string NoPasswordSet = "ERR AUTH <password> called without any password";
 
     public static NodeAccess Plain { get; } = new("", "", null);
 
@@ -35,7 +35,7 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
         try
         {
             if (Password.Length > 0 && connection.Call(User.Length > 0 ? ["AUTH", User, Password] : ["AUTH", Password])
-                is { IsError: true } refusal && !refusal.Text.StartsWith(NoneNeeded, StringComparison.Ordinal))
+                is { IsError: true } refusal && !refusal.Text.StartsWith(NoPasswordSet, StringComparison.Ordinal))
             {
                 throw new NodeRefusalException($"{host}:{port}", refusal.Text);
             }

@@ -3,10 +3,10 @@ using System.Diagnostics;
 namespace Redis.Server.Tools;
 
 /// <summary>The processes of one group on this machine: starts them, forms the group, and stops them.</summary>
-internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, CancellationToken cancelled) : IDisposable
+internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, CancellationToken stop) : IDisposable
 {
-    private static readonly TimeSpan StartLimit = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan StopLimit = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(15);
 
     private readonly List<LocalNode> _nodes = [];
 
@@ -64,8 +64,8 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
             node.AskToStop();
         foreach (LocalNode node in _nodes)
         {
-            if (!node.WaitForExit(StopLimit))
-                progress.WriteLine($"  node {node.Number} did not stop in {StopLimit.TotalSeconds} s and was killed");
+            if (!node.WaitForExit(StopTimeout))
+                progress.WriteLine($"  node {node.Number} did not stop in {StopTimeout.TotalSeconds} s and was killed");
         }
     }
 
@@ -77,7 +77,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
 
     private static void Command(LocalNode node, params IReadOnlyList<string> words)
     {
-        using RespClient connection = node.Connect(StartLimit);
+        using RespClient connection = node.Connect(StartTimeout);
         RespReply reply = connection.Call(words);
         if (reply.IsError)
             throw new IOException($"node {node.Number} answered '{string.Join(' ', words)}' with: {reply.Text}");
@@ -89,11 +89,11 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         while (!condition())
         {
             if (_nodes.Find(n => n.HasExited) is { } ended)
-                throw new IOException($"node {ended.Number} ended with exit code {ended.ExitCode}:{Environment.NewLine}{ended.LastWords()}");
-            if (Stopwatch.GetElapsedTime(start) > StartLimit)
-                throw new IOException($"waited {StartLimit.TotalSeconds} s for {what}");
-            cancelled.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(50));
-            cancelled.ThrowIfCancellationRequested();
+                throw new IOException($"node {ended.Number} ended with exit code {ended.ExitCode}:{Environment.NewLine}{ended.ExitReason()}");
+            if (Stopwatch.GetElapsedTime(start) > StartTimeout)
+                throw new IOException($"waited {StartTimeout.TotalSeconds} s for {what}");
+            stop.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(50));
+            stop.ThrowIfCancellationRequested();
         }
     }
 }

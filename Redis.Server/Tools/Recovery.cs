@@ -52,8 +52,8 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         catch (StorageException exception)
         {
             Output.WriteLine(exception.Message);
-            bool isOfTheDisk = exception.InnerException is IOException or UnauthorizedAccessException;
-            return isOfTheDisk ? ExitCode.DirectoryUnusable : ExitCode.DataDamaged;
+            bool isIoFailure = exception.InnerException is IOException or UnauthorizedAccessException;
+            return isIoFailure ? ExitCode.DirectoryUnusable : ExitCode.DataDamaged;
         }
     }
 
@@ -64,11 +64,11 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
             survivor = file.Current;
         if (survivor.ClusterId.Length == 0)
         {
-            Output.WriteLine($"There is no cluster's data in {options.Directory}.");
+            Output.WriteLine($"There is no cluster data in {options.Directory}.");
             return ExitCode.CommandFailed;
         }
 
-        Copy();
+        CopyToScratch();
         string address;
         using (IIsolatedNode node = await OpenAsync(arguments).ConfigureAwait(false))
         {
@@ -86,14 +86,15 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
                 : status.Configuration.Find(survivor.NodeId)?.Address ?? options.AdvertisedAddress;
         }
 
-        string clusterId = await BeginAnewAsync(address).ConfigureAwait(false);
+        string clusterId = await BootstrapAsync(address).ConfigureAwait(false);
         string aside = Replace(survivor.ClusterId);
         Output.WriteLine($"Recovered: cluster {clusterId}, of this node alone, at {address}.");
-        Output.WriteLine($"The old files are in {aside}. Start the node as usual, then let nodes with empty directories JOIN it.");
+        Output.WriteLine(
+            $"The old files are in {aside}. Start the node as usual, then let nodes with empty directories JOIN it.");
         return ExitCode.Success;
     }
 
-    private void Copy()
+    private void CopyToScratch()
     {
         if (Directory.Exists(_scratch))
             Directory.Delete(_scratch, recursive: true); // left by an interrupted recovery
@@ -108,16 +109,15 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         Output.WriteLine($"node       {survivor.NodeId}");
         Output.WriteLine($"last entry {status.LastEntry.Index}, of term {status.LastEntry.Term}");
         Output.WriteLine($"snapshot   up to entry {status.Snapshot?.Last.Index ?? 0}");
-        Output.WriteLine($"members    {string.Join(", ", status.Configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
+        Output.WriteLine("members    " + string.Join(", ", status.Configuration.Members.Select(
+            member => $"{member.Id} at {member.Address}{(member.IsVoter ? "" : " (no vote)")}")));
         Output.WriteLine();
-        Output.WriteLine(
-            "This makes a NEW cluster of this node alone. What may be lost: every write that the lost majority acknowledged and");
-        Output.WriteLine(
-            "this node has not received. What may appear: writes at the end of its log whose clients were never told that they");
-        Output.WriteLine(
-            "succeeded. If several nodes survived, recover the one whose last entry has the highest term, then the highest index;");
-        Output.WriteLine(
-            "if together they are a majority, do not recover: start them. The other nodes must join with empty directories.");
+        Output.WriteLine("""
+            This makes a NEW cluster of this node alone. Acknowledged writes that this node has not received are lost,
+            and unacknowledged writes at the end of its log take effect. If several nodes survived, recover the one
+            whose last entry has the highest term, then the highest index. If the survivors are a majority, start them
+            instead. The other nodes must join with empty directories.
+            """);
     }
 
     private bool Confirm()
@@ -145,7 +145,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     }
 
     /// <summary>Bootstraps a new cluster from the snapshot alone, as from a Redis's RDB file.</summary>
-    private async Task<string> BeginAnewAsync(string address)
+    private async Task<string> BootstrapAsync(string address)
     {
         foreach (string file in FilesIn(_scratch))
         {

@@ -7,9 +7,9 @@ internal sealed class RoleChanges
     private readonly Dictionary<int, bool> _answered;
     private long _leaderTerm;
 
-    public RoleChanges(IEnumerable<(int Node, int Port)> nodes)
+    public RoleChanges(IEnumerable<(int Number, int Port)> nodes)
     {
-        _ports = nodes.ToDictionary(n => n.Node, n => n.Port);
+        _ports = nodes.ToDictionary(n => n.Number, n => n.Port);
         _answered = _ports.Keys.ToDictionary(n => n, _ => true);
     }
 

@@ -30,11 +30,14 @@ internal sealed class PointInTimeWalkTests
         await machines.ExpectAsync(1, search.Command, " FLUSHALL");
         await machines.FollowAsync(1, WithoutNames(search));
         string index = Regex.Match(await machines.TypeAsync(1, search.Command), @" (\d+) .* FLUSHALL").Groups[1].Value;
-        await machines.FollowAsync(1, WithoutNames(page.Find(Section, "redis-raft-server restore")).With("4711", index));
+        await machines.FollowAsync(
+            1, WithoutNames(page.Find(Section, "redis-raft-server restore")).With("4711", index));
 
-        Assert.That((await machines.TypeAsync(1, "redis-cli LRANGE orders 0 -1")).Split('\n', StringSplitOptions.RemoveEmptyEntries),
+        Assert.That((await machines.TypeAsync(1, "redis-cli LRANGE orders 0 -1")).Split(
+            '\n', StringSplitOptions.RemoveEmptyEntries),
             Is.EqualTo(Enumerable.Range(1, 200).Select(number => $"{number}")));
-        Assert.That(await machines.TypeAsync(1, "redis-cli GET greeting; redis-cli EXISTS later"), Does.StartWith("hello\n0"));
+        Assert.That(
+            await machines.TypeAsync(1, "redis-cli GET greeting; redis-cli EXISTS later"), Does.StartWith("hello\n0"));
         Assert.That(page.NotFollowed(Section), Is.Empty);
     }
 

@@ -19,7 +19,7 @@ internal sealed class BackupArchiveTests
         byte[] archive = Write(files);
         List<byte>[] read = [[], []];
         BackupContents contents = BackupArchive.Read(new MemoryStream(archive),
-            take: (group, piece) => read[group.Id[0] - 'a'].AddRange(piece.Span));
+            onChunk: (group, piece) => read[group.Id[0] - 'a'].AddRange(piece.Span));
         Assert.That(contents.Time, Is.EqualTo(Time));
         Assert.That(contents.Groups.Select(group => string.Join(' ', group.Slots)),
             Is.EqualTo((string[])["0-8191 9000", "8192-8999 9001-16383"]));

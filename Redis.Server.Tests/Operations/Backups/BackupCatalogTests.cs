@@ -131,7 +131,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
         Assert.That(new BackupCatalog(_store).Lines().Skip(1).Select(line => string.Join(' ',
             line.Split(' ', StringSplitOptions.RemoveEmptyEntries).Where(word => !word.EndsWith('B')))), Is.EqualTo((string[])
         [
-            "redis-raft-20260104T000000Z-cccccccc.tar cccccccc unreadable: this is no backup, or its beginning is damaged",
+            "redis-raft-20260104T000000Z-cccccccc.tar cccccccc unreadable: this is not a backup, or its beginning is damaged",
             "redis-raft-20260103T000000Z-cccccccc.tar cccccccc 2026-01-03 00:00:00 UTC 1 no keys",
             "redis-raft-20260102T000000Z.tar aaaaaaaa 2026-01-02 00:00:00 UTC 2",
         ]));

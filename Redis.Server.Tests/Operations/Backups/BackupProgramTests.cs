@@ -61,10 +61,10 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
 
     [TestCase("cat > /dev/null; echo 'the bucket is gone' >&2; exit 3", "ended with exit code 3: the bucket is gone")]
     [TestCase("exit 0", "ended with exit code 0")]
-    [TestCase("exec sleep 60", "did nothing for 1 s, and was ended", "1")]
-    [TestCase("cat > /dev/null; exec sleep 60", "did nothing for 1 s, and was ended", "1")]
-    [TestCase("head -c 900000 > $file; cat > /dev/null", "what was written is not what was sent")]
-    [TestCase("tr a b > $file", "what was written is not what was sent")]
+    [TestCase("exec sleep 60", "made no progress for 1 s, and was killed", "1")]
+    [TestCase("cat > /dev/null; exec sleep 60", "made no progress for 1 s, and was killed", "1")]
+    [TestCase("head -c 900000 > $file; cat > /dev/null", "the stored backup fails verification")]
+    [TestCase("tr a b > $file", "the stored backup fails verification")]
     public async Task A_program_that_fails_leaves_no_backup(string put, string reason,
         string patience = "30")
     {

@@ -133,7 +133,8 @@ internal sealed class LogArchiveTests
         ArchiveName[] files = [Name(Group, 1, 4), Name(Group, 5, 8), Name(Group, 9, 9), Name("stranger", 1, 2),
             Name("departed", 1, 2), Name("justleft", 1, 2), Name("justleft", 3, 9)];
         IEnumerable<ArchiveName> Obsolete(int index) => ArchiveCatalog.Obsolete(files,
-            new Dictionary<string, LogPoint> { [Group] = LogPoint.Of(Entry(index)) }, new HashSet<string> { "departed", "justleft" });
+            new Dictionary<string, LogPoint> { [Group] = LogPoint.Of(Entry(index)) },
+            new HashSet<string> { "departed", "justleft" });
         Assert.That(Obsolete(7), Is.EqualTo(new[] { files[0], files[4] }));
         Assert.That(Obsolete(9), Is.EqualTo(new[] { files[0], files[1], files[4] }), "the newest file stays");
 
@@ -144,7 +145,8 @@ internal sealed class LogArchiveTests
     [Test]
     public void TheCheckpoint_SurvivesASnapshot_ButNotTheBootstrapOfAnotherCluster()
     {
-        CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(Array.Empty<Command>()) };
+        CommandContext context =
+            new() { Databases = new Databases(), Table = new CommandTable(Array.Empty<Command>()) };
         ArchiveState state = new(context);
         state.Advance(LogPoint.Of(Entry(5)), isAfterGap: false);
         state.Advance(LogPoint.Of(Entry(9)), isAfterGap: true);
@@ -156,7 +158,8 @@ internal sealed class LogArchiveTests
         restored.Restore(extras);
         context.BeginEntry(new EntryPosition(2, 10), Epoch);
         restored.OnTermBegan();
-        Assert.That(restored.Current, Is.EqualTo(new ArchiveCheckpoint(LogPoint.Of(Entry(9)), 1, Epoch + 5, Epoch + 9)));
+        Assert.That(
+            restored.Current, Is.EqualTo(new ArchiveCheckpoint(LogPoint.Of(Entry(9)), 1, Epoch + 5, Epoch + 9)));
         context.BeginEntry(new EntryPosition(1, 2), Epoch);
         restored.OnTermBegan();
         Assert.That(restored.Current, Is.EqualTo(ArchiveCheckpoint.None));

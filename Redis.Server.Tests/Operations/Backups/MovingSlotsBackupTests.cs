@@ -58,7 +58,7 @@ internal sealed class MovingSlotsBackupTests
         {
             Assert.That(await ReshardAsync("--back"), Is.Zero);
             Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", owner.Address, "--from", Backups, "--replace"),
-                Does.Contain("1 slots that were on their way have arrived"));
+                Does.Contain("1 slots have finished migrating"));
         }
         else
         {
@@ -109,7 +109,7 @@ internal sealed class MovingSlotsBackupTests
         _groups[1].Process.Kill();
         using SlotHold hold = NewHold();
         Assert.That(hold.TryBegin(), Is.Null);
-        Assert.That(hold.Obstacle, Does.Contain("does not answer").And.Contain("reshard --back"));
+        Assert.That(hold.Obstacle, Does.Contain("does not reply").And.Contain("reshard --back"));
     }
 
     private SlotHold NewHold() => new(NodeAccess.Plain, ClusterMap.Ask(NodeAccess.Plain, [[_groups[0].Address]]));
@@ -130,7 +130,7 @@ internal sealed class MovingSlotsBackupTests
     {
         IReadOnlyList<TestNode> nodes = await _fresh.AddAsync(2);
         Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", nodes[0].Address, nodes[1].Address, "--from", Backups),
-            Does.Contain("1 slots that were on their way have arrived"));
+            Does.Contain("1 slots have finished migrating"));
         string[] groups = await Task.WhenAll(nodes.Select(node => node.AskAsync("RAFT.SHARDGROUP", "GET")));
         int owner = Array.FindIndex(groups, group => group.Contains($"[[:0, :99, :1], [:{Slot}, :{Slot}, :1]]", StringComparison.Ordinal));
         Assert.That(owner, Is.Not.Negative, string.Join('\n', groups));

@@ -80,15 +80,18 @@ internal sealed class PointInTimeTests
         await IncrementAsync(node, 3);
         Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Does.StartWith("+OK"));
         long script = (await node.InfoAsync()).Number("raft_current_index") + 1;
-        await node.AskAsync("EVAL", "redis.call('set', 'pid', redis.call('info', 'server'):match('process_id:%d+'))", "0");
+        await node.AskAsync(
+            "EVAL", "redis.call('set', 'pid', redis.call('info', 'server'):match('process_id:%d+'))", "0");
         string pid = await node.AskAsync("GET", "pid");
         await node.AskAsync("FLUSHALL");
         await node.TerminateAsync();
 
         TestNode fresh = await _target.AddAsync();
-        Assert.That(await RefusedAsync("--from", node.Directory, "--before", "3"), Does.Contain("no backup or snapshot"));
+        Assert.That(
+            await RefusedAsync("--from", node.Directory, "--before", "3"), Does.Contain("no backup or snapshot"));
         await RestoreAsync(fresh, "--from", node.Directory, "--before", $"{script + 1}");
-        Assert.That(await fresh.AskAsync("MGET", "counter", "pid"), Is.EqualTo($"[$3, {pid}]").And.Contain("process_id"));
+        Assert.That(
+            await fresh.AskAsync("MGET", "counter", "pid"), Is.EqualTo($"[$3, {pid}]").And.Contain("process_id"));
         await RestoreAsync(fresh, "--from", node.Directory, "--until", "2999-01-01 00:00", "--replace");
         Assert.That(await fresh.AskAsync("DBSIZE"), Is.EqualTo(":0"));
     }
@@ -124,15 +127,19 @@ internal sealed class PointInTimeTests
         // A long one is not. The archiver buffers one segment.
         await File.WriteAllTextAsync(program + ".down", "");
         await FillAsync(node, 40 * limit);
-        await Eventually.TrueAsync("a short log", async () => (await node.InfoAsync()).Number("raft_file_size") <= 4 * limit);
+        await Eventually.TrueAsync("a short log", async () =>
+            (await node.InfoAsync()).Number("raft_file_size") <= 4 * limit);
         await IncrementAsync(node, 1);
         File.Delete(program + ".down");
         string after = await ArchivedAsync(node);
         await node.PrintedAsync("The log archive has a gap between");
-        Assert.That(await Tool.RunAsync(ExitCode.Success, "status", node.Address), Does.Contain("WARNING: the log archive has a gap"));
-        string gap = Regex.Match(await Tool.RunAsync(ExitCode.Success, "backup", "list", "--from", program), @"GAP from (\S+)")
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "status", node.Address),
+            Does.Contain("WARNING: the log archive has a gap"));
+        string gap =
+            Regex.Match(await Tool.RunAsync(ExitCode.Success, "backup", "list", "--from", program), @"GAP from (\S+)")
             .Groups[1].Value;
-        Assert.That(await RefusedAsync("--from", program, "--until", LogPoint.Format(RecoveryTarget.ParseTime(gap) + 1)),
+        Assert.That(
+            await RefusedAsync("--from", program, "--until", LogPoint.Format(RecoveryTarget.ParseTime(gap) + 1)),
             Does.Contain("has a gap between").And.Contain($"--until {gap}"));
 
         TestNode fresh = await _target.AddAsync();
@@ -156,18 +163,21 @@ internal sealed class PointInTimeTests
             await Tool.RunAsync(ExitCode.Success, "backup", node.Address, "--to", _archive, "--keep", "2");
         }
 
-        Assert.That(await RefusedAsync("--from", _archive, "--until", "2999-01-01 00:00"), Does.Contain("ends with entry"));
+        Assert.That(
+            await RefusedAsync("--from", _archive, "--until", "2999-01-01 00:00"), Does.Contain("ends with entry"));
         Assert.That(await RefusedAsync("--from", _archive, "--until", times[0]), Does.Contain("no backup or snapshot"));
         await node.TerminateAsync();
         TestNode fresh = await _target.AddAsync();
-        Assert.That(await RestoreAsync(fresh, "--from", _archive, "--until", times[2]), Does.Match(@"entries on \S+\.tar"));
+        Assert.That(
+            await RestoreAsync(fresh, "--from", _archive, "--until", times[2]), Does.Match(@"entries on \S+\.tar"));
         Assert.That(await fresh.AskAsync("GET", "counter"), Is.EqualTo("$3"));
 
         FileInfo largest = new DirectoryInfo(_archive).GetFiles("*.log").MaxBy(file => file.Length)!;
         byte[] bytes = await File.ReadAllBytesAsync(largest.FullName);
         bytes[bytes.Length / 2] ^= 1;
         await File.WriteAllBytesAsync(largest.FullName, bytes);
-        Assert.That(await RefusedAsync("--from", _archive, "--until", times[2]), Does.Contain($"{largest.Name}: it is damaged"));
+        Assert.That(await RefusedAsync("--from", _archive, "--until", times[2]),
+            Does.Contain($"{largest.Name}: it is damaged"));
     }
 
     [Test]
@@ -183,7 +193,8 @@ internal sealed class PointInTimeTests
         string time = await ArchivedAsync(node);
         Assert.That((await node.InfoAsync()).Field("raft_archive_gaps"), Is.EqualTo("0"));
         await node.AskAsync("FLUSHALL");
-        Assert.That(await RestoreAsync(node, "--from", _archive, "--until", time), Does.Match(@"entries on archive-\S+\.rdb"));
+        Assert.That(
+            await RestoreAsync(node, "--from", _archive, "--until", time), Does.Match(@"entries on archive-\S+\.rdb"));
         Assert.That(await node.AskAsync("GET", "counter"), Is.EqualTo("$2"));
     }
 
@@ -226,11 +237,14 @@ internal sealed class PointInTimeTests
             Assert.That(await client.AskAsync("SET", "filler", value), Is.EqualTo("+OK"));
     }
 
-    /// <summary>Waits until the archive reaches beyond all entries so far, and returns a time after the last of them.</summary>
+    /// <summary>
+    /// Waits until the archive reaches beyond all entries so far, and returns a time after the last of them.
+    /// </summary>
     private static async Task<string> ArchivedAsync(TestNode node)
     {
         long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() + 20;
-        await Eventually.TrueAsync("the archive", async () => (await node.InfoAsync()).Number("raft_archived_time") > now);
+        await Eventually.TrueAsync("the archive", async () =>
+            (await node.InfoAsync()).Number("raft_archived_time") > now);
         return LogPoint.Format(now);
     }
 

@@ -31,7 +31,7 @@ internal sealed class RefusedRestoreTests
         string file = Directory.GetFiles(backups).Single();
         byte[] whole = await File.ReadAllBytesAsync(file);
         await File.WriteAllBytesAsync(file, whole[..^1]);
-        await RefusedAsync("it ends too early", sharded);
+        await RefusedAsync("it is truncated", sharded);
 
         await File.WriteAllBytesAsync(file, whole);
         await Tool.RunAsync(ExitCode.Success, "restore", [.. sharded, "--from", backups]);

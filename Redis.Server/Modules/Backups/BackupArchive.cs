@@ -15,7 +15,9 @@ internal sealed record BackupSummary(BackupContents Contents, bool HasKeys, IRea
 /// The format of a backup: a tar archive of a manifest (<see cref="BackupContents"/>), an RDB file for each group, and
 /// the SHA-256 of all preceding bytes. It is written and read sequentially, so it can be piped.
 /// </summary>
-/// <remarks>Release 0.2.0 wrote no SHA-256. It stops reading after the last RDB file, so it restores these too.</remarks>
+/// <remarks>
+/// Release 0.2.0 wrote no SHA-256. It stops reading after the last RDB file, so it restores these too.
+/// </remarks>
 internal static class BackupArchive
 {
     private const string HashFileName = "archive.sha256";
@@ -25,8 +27,8 @@ internal static class BackupArchive
     // After the last header: the block with the hash, and the two empty blocks that end a tar archive.
     private const int TailLength = 3 * BlockSize;
     private const int ChecksumLength = 8;
-    private const int PieceSize = 1024 * 1024;
-    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+    private const int ChunkSize = 1024 * 1024;
+    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     /// <param name="output">The destination.</param>
     /// <param name="contents">The manifest.</param>
@@ -48,34 +50,34 @@ internal static class BackupArchive
         void Add(string name, Stream data) => archive.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, name)
         {
             ModificationTime = contents.Time,
-            Mode = Private,
+            Mode = OwnerOnly,
             DataStream = data,
         });
     }
 
     /// <summary>Reads a whole backup and verifies its checksums.</summary>
     /// <param name="input">The source.</param>
-    /// <param name="begin">Receives the manifest, which is not verified yet, before the first group.</param>
-    /// <param name="take">Receives each chunk of each group's file.</param>
+    /// <param name="onManifest">Receives the manifest, which is not verified yet, before the first group.</param>
+    /// <param name="onChunk">Receives each chunk of each group's file.</param>
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
-    public static BackupContents Read(Stream input, Action<BackupContents>? begin = null,
-        Action<BackedUpGroup, ReadOnlyMemory<byte>>? take = null)
+    public static BackupContents Read(Stream input, Action<BackupContents>? onManifest = null,
+        Action<BackedUpGroup, ReadOnlyMemory<byte>>? onChunk = null)
     {
         try
         {
             using HashingStream hashed = new(input);
             using TarReader archive = new(hashed, leaveOpen: true);
             BackupContents contents = ReadContents(archive);
-            begin?.Invoke(contents);
+            onManifest?.Invoke(contents);
             foreach (BackedUpGroup group in contents.Groups)
-                Read(NextFile(archive, group).DataStream!, group, take);
+                Read(NextFile(archive, group).DataStream!, group, onChunk);
 
             CheckHash(archive, hashed, input, contents.HasHash);
             return contents;
         }
         catch (EndOfStreamException exception)
         {
-            throw EndsEarly(exception);
+            throw Truncated(exception);
         }
     }
 
@@ -92,7 +94,7 @@ internal static class BackupArchive
             {
                 TarEntry file = NextFile(archive, group);
                 if (input.CanSeek && input.Length < file.DataOffset + file.Length + hashBytes)
-                    throw EndsEarly(null);
+                    throw Truncated(null);
 
                 RdbReader start = new(file.DataStream!, new DataOptions());
                 summary = summary with
@@ -106,7 +108,7 @@ internal static class BackupArchive
         }
         catch (EndOfStreamException exception)
         {
-            throw EndsEarly(exception);
+            throw Truncated(exception);
         }
         catch (RdbFormatException exception)
         {
@@ -123,7 +125,7 @@ internal static class BackupArchive
             group => group.ShortId, group => SnapshotFile.ReadPosition(NextFile(archive, group).DataStream!).Last);
     }
 
-    private static InvalidDataException EndsEarly(Exception? cause) => new("it ends too early", cause);
+    private static InvalidDataException Truncated(Exception? cause) => new("it is truncated", cause);
 
     private static byte[] HashHeader(DateTimeOffset time)
     {
@@ -133,7 +135,7 @@ internal static class BackupArchive
         writer.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, HashFileName)
         {
             ModificationTime = time,
-            Mode = Private,
+            Mode = OwnerOnly,
             DataStream = placeholder,
         });
         return bytes.ToArray()[..BlockSize];
@@ -199,11 +201,11 @@ internal static class BackupArchive
         }
         catch (Exception exception) when (exception is InvalidDataException or EndOfStreamException)
         {
-            throw new InvalidDataException("this is no backup, or its beginning is damaged", exception);
+            throw new InvalidDataException("this is not a backup, or its beginning is damaged", exception);
         }
 
         if (first is not { Name: BackupContents.FileName, DataStream: { } data, Length: < 1 << 24 })
-            throw new InvalidDataException("this is no backup, or an empty one");
+            throw new InvalidDataException("this is not a backup, or it is empty");
 
         byte[] json = new byte[first.Length];
         data.ReadExactly(json);
@@ -211,30 +213,30 @@ internal static class BackupArchive
     }
 
     /// <summary>Reads a group's RDB file and verifies the CRC-64 at its end.</summary>
-    private static void Read(Stream file, BackedUpGroup group, Action<BackedUpGroup, ReadOnlyMemory<byte>>? take)
+    private static void Read(Stream file, BackedUpGroup group, Action<BackedUpGroup, ReadOnlyMemory<byte>>? onChunk)
     {
-        byte[] piece = new byte[Math.Min(PieceSize, group.Size)];
+        byte[] chunk = new byte[Math.Min(ChunkSize, group.Size)];
         ulong checksum = 0;
-        long left = group.Size;
-        while (left > 0)
+        long remaining = group.Size;
+        while (remaining > 0)
         {
-            int count = (int)Math.Min(left, piece.Length);
-            if (left > count && left - count <= ChecksumLength)
+            int count = (int)Math.Min(remaining, chunk.Length);
+            if (remaining > count && remaining - count <= ChecksumLength)
                 count -= ChecksumLength; // the last chunk must hold the whole CRC, and some data
 
-            file.ReadExactly(piece, 0, count);
-            left -= count;
-            int summed = left > 0 ? count : Math.Max(0, count - ChecksumLength);
-            checksum = Crc64.Update(checksum, piece.AsSpan(0, summed));
-            bool isIntact = left > 0
-                || (count > ChecksumLength && BinaryPrimitives.ReadUInt64LittleEndian(piece.AsSpan(summed)) == checksum
+            file.ReadExactly(chunk, 0, count);
+            remaining -= count;
+            int summed = remaining > 0 ? count : Math.Max(0, count - ChecksumLength);
+            checksum = Crc64.Update(checksum, chunk.AsSpan(0, summed));
+            bool isIntact = remaining > 0
+                || (count > ChecksumLength && BinaryPrimitives.ReadUInt64LittleEndian(chunk.AsSpan(summed)) == checksum
                     && checksum != 0); // a zero-filled file would otherwise pass
             if (!isIntact)
             {
                 throw new InvalidDataException($"the file of group {group.Id} is damaged");
             }
 
-            take?.Invoke(group, piece.AsMemory(0, count));
+            onChunk?.Invoke(group, chunk.AsMemory(0, count));
         }
     }
 }

@@ -138,22 +138,22 @@ internal sealed class BackupCatalog
     private static Cluster ChooseAmong(List<Cluster> clusters, Func<IEnumerable<string>> targetGroups)
     {
         // A replacement cluster backs up its empty state before it is restored.
-        List<Cluster> left = clusters.FindAll(cluster => cluster.MayHaveKeys);
-        if (left.Count <= 1)
-            return left.FirstOrDefault() ?? clusters[0];
+        List<Cluster> remaining = clusters.FindAll(cluster => cluster.MayHaveKeys);
+        if (remaining.Count <= 1)
+            return remaining.FirstOrDefault() ?? clusters[0];
 
         HashSet<string> target = [.. targetGroups().Select(id => id[..BackupName.ClusterLength])];
-        Cluster? own = left.Find(cluster => cluster.Groups.Overlaps(target));
-        left = left.FindAll(cluster => cluster == own || !left.Exists(other => other.Succeeds(cluster)));
-        if (left is [var only])
+        Cluster? own = remaining.Find(cluster => cluster.Groups.Overlaps(target));
+        remaining = remaining.FindAll(cluster => cluster == own || !remaining.Exists(other => other.Succeeds(cluster)));
+        if (remaining is [var only])
             return only;
 
         // A cluster that ran at the same time as the target is not the one that the target replaces.
-        if (own is not null && left.TrueForAll(other => other == own || !other.EndedBefore(own)))
+        if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
             return own;
 
         throw new IOException("there are backups of several clusters: "
-            + string.Join(", ", left.Select(cluster => $"{cluster.Id} (newest: {cluster.Backups[0].Name})"))
+            + string.Join(", ", remaining.Select(cluster => $"{cluster.Id} (newest: {cluster.Backups[0].Name})"))
             + ". Choose with --cluster or --name");
     }
 
@@ -239,6 +239,7 @@ internal sealed class BackupCatalog
         /// <summary>Whether this cluster was restored from the other one, which has made no backup since.</summary>
         public bool Succeeds(Cluster other) => other.EndedBefore(this)
             && Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault() is { } newest
-            && newest.Origins.Any(origin => other.Groups.Any(group => origin.StartsWith(group, StringComparison.Ordinal)));
+            && newest.Origins.Any(origin =>
+                other.Groups.Any(group => origin.StartsWith(group, StringComparison.Ordinal)));
     }
 }

@@ -34,7 +34,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
 
     // A reader rejects a format number that it does not know.
     private const int Format = 1;
-    private const int FormatWithMoves = 2;
+    private const int FormatWithMigrations = 2;
 
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
@@ -58,7 +58,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
         })]);
         JsonObject all = new()
         {
-            ["format"] = Groups.Any(group => group.Arriving.Count > 0) ? FormatWithMoves : Format,
+            ["format"] = Groups.Any(group => group.Arriving.Count > 0) ? FormatWithMigrations : Format,
             ["time"] = Time.ToString("O", CultureInfo.InvariantCulture),
             ["checksum"] = "sha256",
             ["groups"] = groups,
@@ -72,7 +72,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
         try
         {
             JsonNode all = JsonNode.Parse(json)!;
-            if (all["format"]!.GetValue<int>() is not (Format or FormatWithMoves))
+            if (all["format"]!.GetValue<int>() is not (Format or FormatWithMigrations))
                 throw new InvalidDataException("a later version wrote this backup: restore it with that one");
 
             BackupContents contents = new(

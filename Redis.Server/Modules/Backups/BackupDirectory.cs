@@ -9,18 +9,18 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class BackupDirectory(string directory) : IBackupStore
 {
     // An unfinished file that has not changed for this long was abandoned by its writer.
-    private static readonly TimeSpan LeftBehind = TimeSpan.FromHours(1);
+    private static readonly TimeSpan AbandonedAfter = TimeSpan.FromHours(1);
 
     public bool IsAtomic => true;
 
-    public IReadOnlyList<string> List() => Attempt(() => new PosixDisk().List(directory));
+    public IReadOnlyList<string> List() => WithIoErrors(() => new PosixDisk().List(directory));
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
     {
         string path = Path.Combine(directory, name);
         string unfinished = path + BackupName.Unfinished;
-        RemoveLeftBehind();
-        Attempt(() =>
+        RemoveAbandoned();
+        WithIoErrors(() =>
         {
             // Outside the try block: an existing file belongs to another process, and must not be deleted.
             FileStream file = Create(unfinished);
@@ -33,8 +33,8 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
                     FileSync.Sync(file);
                 }
 
-                using (FileStream again = File.OpenRead(unfinished))
-                    check(again);
+                using (FileStream readBack = File.OpenRead(unfinished))
+                    check(readBack);
 
                 File.Move(unfinished, path);
                 written = path;
@@ -51,14 +51,14 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
 
     public void ReadStart(string name, Action<Stream> read) => Read(name, read);
 
-    public void Read(string name, Action<Stream> read) => Attempt(() =>
+    public void Read(string name, Action<Stream> read) => WithIoErrors(() =>
     {
         using FileStream file = File.OpenRead(Path.Combine(directory, name));
         read(file);
         return true;
     });
 
-    public void Delete(string name) => Attempt(() =>
+    public void Delete(string name) => WithIoErrors(() =>
     {
         File.Delete(Path.Combine(directory, name));
         return true;
@@ -76,7 +76,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         return new FileStream(path, options);
     }
 
-    private static T Attempt<T>(Func<T> action)
+    private static T WithIoErrors<T>(Func<T> action)
     {
         try
         {
@@ -88,12 +88,12 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         }
     }
 
-    private void RemoveLeftBehind()
+    private void RemoveAbandoned()
     {
         foreach (string name in List().Where(BackupName.IsUnfinished))
         {
             FileInfo file = new(Path.Combine(directory, name));
-            if (DateTime.UtcNow - file.LastWriteTimeUtc > LeftBehind)
+            if (DateTime.UtcNow - file.LastWriteTimeUtc > AbandonedAfter)
                 Delete(name);
         }
     }

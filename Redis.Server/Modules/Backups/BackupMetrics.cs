@@ -15,7 +15,8 @@ internal static class BackupMetrics
         metrics.Gauge("raft.backup.interval.seconds", "backup-every of this node", Interval, "s");
         metrics.Gauge("raft.restore.unfinished", "1 while a restore is in progress and writes are refused",
             () => restoring.IsOn ? 1 : 0);
-        metrics.Gauge("raft.archive.overdue.seconds", "Seconds by which the log archive lags beyond backup-archive-every",
+        metrics.Gauge(
+            "raft.archive.overdue.seconds", "Seconds by which the log archive lags beyond backup-archive-every",
             () => archiver.OverdueSeconds, "s");
         metrics.Gauge("raft.archive.recent.gap", "1 for a day after a gap in the log archive",
             () => archiver.HasRecentGap ? 1 : 0);

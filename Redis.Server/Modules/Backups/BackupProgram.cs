@@ -7,25 +7,25 @@ namespace Redis.Server.Modules.Backups;
 /// input, "get NAME" writes it to standard output, "list" prints the names, and "delete NAME".
 /// </summary>
 /// <param name="program">The program's path.</param>
-/// <param name="patience">How long it may run without reading, writing or exiting.</param>
+/// <param name="timeout">How long it may run without reading, writing or exiting.</param>
 /// <param name="stop">Kills the program.</param>
-internal sealed class BackupProgram(string program, TimeSpan patience, CancellationToken stop) : IBackupStore
+internal sealed class BackupProgram(string program, TimeSpan timeout, CancellationToken stop) : IBackupStore
 {
-    private const int PieceSize = 64 * 1024;
-    private static readonly TimeSpan TimeToDie = TimeSpan.FromSeconds(2);
+    private const int ChunkSize = 64 * 1024;
+    private static readonly TimeSpan ExitTimeout = TimeSpan.FromSeconds(2);
 
     public bool IsAtomic => false;
 
     public IReadOnlyList<string> List()
     {
         List<string> names = [];
-        Run("list", "", (process, goesOn) =>
+        Run("list", "", (process, onProgress) =>
         {
             process.StandardInput.Close();
             while (process.StandardOutput.ReadLine() is { } name)
             {
                 names.Add(name.Trim());
-                goesOn();
+                onProgress();
             }
         });
         return names;
@@ -59,7 +59,7 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
     public void Read(string name, Action<Stream> read) => Get(name, stream =>
     {
         read(stream);
-        stream.CopyTo(Stream.Null, PieceSize); // let the program finish and report its exit code
+        stream.CopyTo(Stream.Null, ChunkSize); // let the program finish and report its exit code
     });
 
     public void ReadStart(string name, Action<Stream> read)
@@ -69,10 +69,10 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
             Get(name, stream =>
             {
                 read(stream);
-                throw new RestNotWantedException();
+                throw new ReadAbandonedException();
             });
         }
-        catch (RestNotWantedException)
+        catch (ReadAbandonedException)
         {
             // The program has been killed.
         }
@@ -84,24 +84,24 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
     /// Runs "put". If writing fails, the program is killed before it can mistake the closed pipe for the end of the
     /// data.
     /// </summary>
-    private void Send(string name, Action<Stream> write) => Run("put", name, (process, goesOn) =>
+    private void Send(string name, Action<Stream> write) => Run("put", name, (process, onProgress) =>
     {
         _ = process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
-        using (WatchedStream input = new(process.StandardInput.BaseStream, goesOn))
+        using (ProgressStream input = new(process.StandardInput.BaseStream, onProgress))
             write(input);
 
         process.StandardInput.Close();
     });
 
-    private void Get(string name, Action<Stream> read) => Run("get", name, (process, goesOn) =>
+    private void Get(string name, Action<Stream> read) => Run("get", name, (process, onProgress) =>
     {
         process.StandardInput.Close();
-        using WatchedStream output = new(process.StandardOutput.BaseStream, goesOn);
+        using ProgressStream output = new(process.StandardOutput.BaseStream, onProgress);
         try
         {
             read(output);
         }
-        catch (InvalidDataException exception) when (output.HasEnded && process.WaitForExit(patience)
+        catch (InvalidDataException exception) when (output.HasEnded && process.WaitForExit(timeout)
             && process.ExitCode != 0)
         {
             // The program has failed, which says nothing about the backup.
@@ -134,46 +134,47 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         }
     }
 
-    private void Run(string verb, string name, Action<Process, Action> talk)
+    private void Run(string verb, string name, Action<Process, Action> communicate)
     {
-        string called = $"{Path.GetFileName(program)} {verb} {name}".TrimEnd();
+        string commandLine = $"{Path.GetFileName(program)} {verb} {name}".TrimEnd();
         using Process process = Start([verb, .. name.Length > 0 ? (string[])[name] : []]);
-        Task<string> said = Task.Run(() => EndOf(process.StandardError));
-        bool isTooSlow = false;
-        using Timer limit = new(_ =>
+        Task<string> errorOutput = Task.Run(() => ReadLastLines(process.StandardError));
+        bool hasTimedOut = false;
+        using Timer watchdog = new(_ =>
         {
-            isTooSlow = true;
-            End(process);
-        }, null, patience, Timeout.InfiniteTimeSpan);
-        using CancellationTokenRegistration stopping = stop.Register(() => End(process));
-        Exception? trouble = null;
+            hasTimedOut = true;
+            Kill(process);
+        }, null, timeout, Timeout.InfiniteTimeSpan);
+        using CancellationTokenRegistration stopping = stop.Register(() => Kill(process));
+        Exception? failure = null;
         try
         {
-            talk(process, () => limit.Change(patience, Timeout.InfiniteTimeSpan));
+            communicate(process, () => watchdog.Change(timeout, Timeout.InfiniteTimeSpan));
         }
         catch (Exception exception)
         {
-            trouble = exception;
+            failure = exception;
             if (exception is not BrokenPipeException)
-                End(process);
+                Kill(process);
         }
 
-        process.WaitForExit(patience + TimeToDie);
+        process.WaitForExit(timeout + ExitTimeout);
         stop.ThrowIfCancellationRequested();
-        if (isTooSlow)
-            throw new IOException($"'{called}' did nothing for {patience.TotalSeconds:0} s, and was ended", trouble);
+        if (hasTimedOut)
+            throw new IOException($"'{commandLine}' made no progress for {timeout.TotalSeconds:0} s, and was killed", failure);
 
-        if (trouble is not (null or BrokenPipeException))
-            System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(trouble);
+        if (failure is not (null or BrokenPipeException))
+            System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(failure);
 
-        if (process.ExitCode != 0 || trouble is not null)
+        if (process.ExitCode != 0 || failure is not null)
         {
-            string reason = said.Wait(TimeToDie) ? said.Result : ""; // a child process may hold the pipe open
-            throw new IOException($"'{called}' ended with exit code {process.ExitCode}{reason}", trouble);
+            // A child process may hold the pipe open.
+            string reason = errorOutput.Wait(ExitTimeout) ? errorOutput.Result : "";
+            throw new IOException($"'{commandLine}' ended with exit code {process.ExitCode}{reason}", failure);
         }
     }
 
-    private static void End(Process process)
+    private static void Kill(Process process)
     {
         try
         {
@@ -203,14 +204,14 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
     }
 
     /// <summary>The last lines of standard error, as a suffix for a message; empty if there are none.</summary>
-    private static string EndOf(StreamReader errors)
+    private static string ReadLastLines(StreamReader errors)
     {
-        const int most = 5;
+        const int maxLines = 5;
         Queue<string> last = new();
         while (errors.ReadLine() is { } line)
         {
             last.Enqueue(line.Trim());
-            if (last.Count > most)
+            if (last.Count > maxLines)
                 last.Dequeue();
         }
 
@@ -221,10 +222,10 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
     private sealed class BrokenPipeException(Exception inner) : IOException(inner.Message, inner);
 
     /// <summary>Kills a program whose remaining output is not needed.</summary>
-    private sealed class RestNotWantedException : Exception;
+    private sealed class ReadAbandonedException : Exception;
 
     /// <summary>A pipe to or from the program that reports each transfer, to reset the timeout.</summary>
-    private sealed class WatchedStream(Stream pipe, Action goesOn) : Stream
+    private sealed class ProgressStream(Stream pipe, Action onProgress) : Stream
     {
         /// <summary>Whether the program has closed its output.</summary>
         public bool HasEnded { get; private set; }
@@ -249,7 +250,7 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
         {
             int count = pipe.Read(buffer);
             HasEnded |= count == 0 && !buffer.IsEmpty;
-            goesOn();
+            onProgress();
             return count;
         }
 
@@ -257,18 +258,18 @@ internal sealed class BackupProgram(string program, TimeSpan patience, Cancellat
 
         public override void Write(ReadOnlySpan<byte> buffer)
         {
-            for (; !buffer.IsEmpty; buffer = buffer[Math.Min(buffer.Length, PieceSize)..])
+            for (; !buffer.IsEmpty; buffer = buffer[Math.Min(buffer.Length, ChunkSize)..])
             {
                 try
                 {
-                    pipe.Write(buffer[..Math.Min(buffer.Length, PieceSize)]);
+                    pipe.Write(buffer[..Math.Min(buffer.Length, ChunkSize)]);
                 }
                 catch (IOException exception)
                 {
                     throw new BrokenPipeException(exception);
                 }
 
-                goesOn();
+                onProgress();
             }
         }
 

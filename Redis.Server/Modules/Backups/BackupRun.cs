@@ -17,14 +17,14 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     Action<string> output, CancellationToken stop)
 {
     // A node may fail while its snapshot is being read.
-    private const int Attempts = 3;
+    private const int MaxAttempts = 3;
 
     // How long to wait for slot migrations to pause.
-    private static readonly TimeSpan PatienceWithMoves = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan MigrationTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
 
     // A node that is taking its snapshot sends a keep-alive every five seconds.
-    private static readonly TimeSpan Silence = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(20);
 
     /// <summary>Writes and verifies the backup, and then deletes old ones.</summary>
     /// <param name="keep">The number of backups to keep; 0 keeps all.</param>
@@ -37,7 +37,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             try
             {
                 (string name, BackupContents contents) = Write();
-                Tell(contents);
+                RecordCompletion(contents);
                 if (keep > 0)
                     Prune(name, contents, keep);
 
@@ -47,13 +47,13 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             {
                 throw new OperationCanceledException(stop);
             }
-            catch (BrokenReplyException exception) when (attempt < Attempts)
+            catch (BrokenReplyException exception) when (attempt < MaxAttempts)
             {
-                output($"a node ended in the middle of its file ({exception.Message}): beginning again");
+                output($"a node failed while it sent its snapshot ({exception.Message}): starting again");
             }
             catch (InvalidDataException exception)
             {
-                throw new IOException($"what was written is not what was sent: {exception.Message}", exception);
+                throw new IOException($"the stored backup fails verification: {exception.Message}", exception);
             }
         }
     }
@@ -67,33 +67,33 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, addresses);
             DateTimeOffset time = WaitForFreeName(groups[0].Id);
             using SlotHold hold = new(access, groups);
-            IReadOnlyList<BackedUpGroup>? shares = hold.TryBegin();
-            if (shares is not null)
+            IReadOnlyList<BackedUpGroup>? saved = hold.TryBegin();
+            if (saved is not null)
             {
-                using Copies copies = Copies.Of(groups, Take, hold.Prolong);
-                using CancellationTokenRegistration stopping = stop.Register(copies.Dispose);
+                using SnapshotStreams snapshots = SnapshotStreams.Of(groups, RequestSnapshot, hold.Renew);
+                using CancellationTokenRegistration stopping = stop.Register(snapshots.Dispose);
                 if (hold.HasHeld())
                 {
                     BackupContents contents =
-                        new(time, [.. shares.Zip(copies.Files, (share, file) => share with { Size = file.Length })]);
+                        new(time, [.. saved.Zip(snapshots.Files, (share, file) => share with { Size = file.Length })]);
                     string name = BackupName.Of(time, groups[0].Id);
-                    store.Put(name, stream => BackupArchive.Write(stream, contents, copies.Files),
-                        stream => BackupArchive.Read(stream, take: (_, _) => stop.ThrowIfCancellationRequested()));
+                    store.Put(name, stream => BackupArchive.Write(stream, contents, snapshots.Files),
+                        stream => BackupArchive.Read(stream, onChunk: (_, _) => stop.ThrowIfCancellationRequested()));
                     return (name, contents);
                 }
             }
 
             // Slow snapshots get several attempts, even after the timeout.
-            if (Stopwatch.GetElapsedTime(start) > PatienceWithMoves && (shares is null || ++attempts == Attempts))
+            if (Stopwatch.GetElapsedTime(start) > MigrationTimeout && (saved is null || ++attempts == MaxAttempts))
                 throw new IOException(hold.Obstacle);
 
-            stop.WaitHandle.WaitOne(Pause);
+            stop.WaitHandle.WaitOne(PollInterval);
             stop.ThrowIfCancellationRequested();
         }
     }
 
     /// <summary>Requests a snapshot from a follower of the group, or else from its leader.</summary>
-    private (RespClient Client, Stream File) Take(MappedGroup group)
+    private (RespClient Client, Stream File) RequestSnapshot(MappedGroup group)
     {
         List<string> reasons = [];
         foreach (string address in (string[])[.. group.Addresses.Skip(1), group.Addresses[0]])
@@ -103,7 +103,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             try
             {
                 (string host, int port) = HostPort.Parse(address);
-                client = access.Connect(host, port, Silence);
+                client = access.Connect(host, port, ReplyTimeout);
                 if (client.Call("REPLCONF", "rdb-only", "1") is { IsError: true } refusal)
                     throw new IOException(refusal.Text);
 
@@ -116,7 +116,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             }
         }
 
-        throw new IOException($"no node of group {group.Id} makes a file: {string.Join("; ", reasons)}");
+        throw new IOException($"no node of group {group.Id} provides a snapshot: {string.Join("; ", reasons)}");
     }
 
     /// <summary>
@@ -141,7 +141,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             if (!used.Contains(name) && !used.Contains(name + BackupName.Unfinished))
                 return time;
 
-            stop.WaitHandle.WaitOne(Pause);
+            stop.WaitHandle.WaitOne(PollInterval);
             stop.ThrowIfCancellationRequested();
         }
     }
@@ -154,56 +154,57 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
         catch (IOException exception)
         {
-            throw new IOException($"{written} is written, but old backups are not deleted: {exception.Message}", exception);
+            throw new IOException(
+                $"{written} is written, but old backups are not deleted: {exception.Message}", exception);
         }
     }
 
     /// <summary>Records the backup in each group's log, for the schedule and the metrics.</summary>
-    private void Tell(BackupContents contents)
+    private void RecordCompletion(BackupContents contents)
     {
         foreach (MappedGroup group in ClusterMap.Ask(access, addresses)
             .Where(group => contents.Groups.Any(one => one.Id == group.Id)))
         {
             using LeaderLink leader = new(access, group.Addresses);
             if (leader.Call("RAFT.BACKUP", "DONE") is { IsError: true } refusal)
-                output($"the backup is complete, but its time is not known to group {group.Id}: {refusal.Text}");
+                output($"the backup is complete, but group {group.Id} has not recorded it: {refusal.Text}");
         }
     }
 
     /// <summary>The open snapshot streams of all groups, requested at the same time.</summary>
-    private sealed class Copies : IDisposable
+    private sealed class SnapshotStreams : IDisposable
     {
         private readonly List<RespClient> _clients = [];
 
         public IReadOnlyList<Stream> Files { get; private set; } = [];
 
         /// <param name="groups">The groups.</param>
-        /// <param name="take">Requests one group's snapshot.</param>
-        /// <param name="meanwhile">Called periodically until all snapshots are ready.</param>
-        public static Copies Of(IReadOnlyList<MappedGroup> groups,
-            Func<MappedGroup, (RespClient Client, Stream File)> take, Action meanwhile)
+        /// <param name="request">Requests one group's snapshot.</param>
+        /// <param name="whileWaiting">Called periodically until all snapshots are ready.</param>
+        public static SnapshotStreams Of(IReadOnlyList<MappedGroup> groups,
+            Func<MappedGroup, (RespClient Client, Stream File)> request, Action whileWaiting)
         {
-            Copies copies = new();
+            SnapshotStreams snapshots = new();
             try
             {
-                Task<Stream>[] taking = [.. groups.Select(group => Task.Factory.StartNew(() =>
+                Task<Stream>[] requests = [.. groups.Select(group => Task.Factory.StartNew(() =>
                 {
-                    (RespClient client, Stream file) = take(group);
-                    lock (copies._clients)
-                        copies._clients.Add(client);
+                    (RespClient client, Stream file) = request(group);
+                    lock (snapshots._clients)
+                        snapshots._clients.Add(client);
 
                     return file;
                 }, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default))];
-                Task<Stream[]> all = Task.WhenAll(taking);
-                while (Task.WaitAny([all], Pause) < 0)
-                    meanwhile();
+                Task<Stream[]> all = Task.WhenAll(requests);
+                while (Task.WaitAny([all], PollInterval) < 0)
+                    whileWaiting();
 
-                copies.Files = all.GetAwaiter().GetResult();
-                return copies;
+                snapshots.Files = all.GetAwaiter().GetResult();
+                return snapshots;
             }
             catch
             {
-                copies.Dispose();
+                snapshots.Dispose();
                 throw;
             }
         }

@@ -4,7 +4,9 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The module's work on one node: scheduled backups, the log archive, and the supervision of restores.</summary>
+/// <summary>
+/// The module's work on one node: scheduled backups, the log archive, and the supervision of restores.
+/// </summary>
 internal sealed class BackupService : IModuleService
 {
     private readonly ClientServices _services;

@@ -8,10 +8,10 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Forms a group from new nodes with RAFT.CLUSTER INIT and JOIN, unless they are members already.</summary>
 internal sealed class GroupFounding(NodeAccess access, Action<string> output)
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan JoinLimit = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan FormationTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan JoinTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Queries each node, and changes nothing. Waits for nodes that are still loading or joining.</summary>
     /// <exception cref="IOException">A node does not reply, or replies with an error.</exception>
@@ -21,21 +21,21 @@ internal sealed class GroupFounding(NodeAccess access, Action<string> output)
     /// <param name="nodes">The nodes' addresses. Those without a cluster join the others.</param>
     /// <returns>The group's id.</returns>
     /// <exception cref="IOException">A node does not reply, or replies with an error.</exception>
-    public string Ensure(IReadOnlyList<string> nodes)
+    public string EnsureFormed(IReadOnlyList<string> nodes)
     {
         RaftInfo[] infos = Survey(nodes);
         string? member = nodes.Where((_, i) => !infos[i].IsUninitialized).FirstOrDefault();
         if (member is null)
         {
             member = nodes[0];
-            Order(member, "RAFT.CLUSTER", "INIT");
-            output($"{member} has begun a group");
+            Execute(member, "RAFT.CLUSTER", "INIT");
+            output($"{member} has bootstrapped a group");
         }
 
         string[] joining = [.. nodes.Where((node, i) => infos[i].IsUninitialized && node != member)];
         foreach (string node in joining)
         {
-            Order(node, "RAFT.CLUSTER", "JOIN", member);
+            Execute(node, "RAFT.CLUSTER", "JOIN", member);
             output($"{node} has joined it");
         }
 
@@ -45,40 +45,40 @@ internal sealed class GroupFounding(NodeAccess access, Action<string> output)
         return Survey([member])[0].Field("raft_dbid");
     }
 
-    private RaftInfo[] WaitFor(IReadOnlyList<string> nodes, Func<IReadOnlyList<RaftInfo>, bool> isSo)
+    private RaftInfo[] WaitFor(IReadOnlyList<string> nodes, Func<IReadOnlyList<RaftInfo>, bool> condition)
     {
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            string trouble = "";
-            RaftInfo?[] infos = [.. nodes.Select(node => Ask(node, ref trouble))];
-            if (trouble.Length == 0 && isSo(infos!))
+            string failure = "";
+            RaftInfo?[] infos = [.. nodes.Select(node => Ask(node, ref failure))];
+            if (failure.Length == 0 && condition(infos!))
                 return infos!;
 
-            if (Stopwatch.GetElapsedTime(start) > Patience)
+            if (Stopwatch.GetElapsedTime(start) > FormationTimeout)
             {
-                throw new IOException(trouble.Length > 0 ? trouble : string.Create(CultureInfo.InvariantCulture,
-                    $"{string.Join(", ", nodes)} have not become one group in {Patience.TotalSeconds} s"));
+                throw new IOException(failure.Length > 0 ? failure : string.Create(CultureInfo.InvariantCulture,
+                    $"{string.Join(", ", nodes)} have not formed a group in {FormationTimeout.TotalSeconds} s"));
             }
 
-            Thread.Sleep(Pause);
+            Thread.Sleep(PollInterval);
         }
     }
 
-    private RaftInfo? Ask(string node, ref string trouble)
+    private RaftInfo? Ask(string node, ref string failure)
     {
         (string host, int port) = HostPort.Parse(node);
-        RaftInfo? info = RaftInfo.Ask(host, port, AnswerLimit, access, out string refusal);
+        RaftInfo? info = RaftInfo.Ask(host, port, ReplyTimeout, access, out string refusal);
         if (info is null)
-            trouble = refusal.Length > 0 ? $"{node} answers: {refusal}" : $"{node} does not answer";
+            failure = refusal.Length > 0 ? $"{node} answers: {refusal}" : $"{node} does not answer";
 
         return info;
     }
 
-    private void Order(string node, params IReadOnlyList<string> words)
+    private void Execute(string node, params IReadOnlyList<string> words)
     {
         (string host, int port) = HostPort.Parse(node);
-        using RespClient client = access.Connect(host, port, JoinLimit);
+        using RespClient client = access.Connect(host, port, JoinTimeout);
         if (client.Call(words) is { IsError: true } refusal)
             throw new NodeRefusalException(node, refusal.Text);
     }

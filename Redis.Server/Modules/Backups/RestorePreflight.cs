@@ -7,100 +7,108 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>The destination of one group of a backup.</summary>
 /// <param name="Group">The group, if it exists already.</param>
 /// <param name="Named">The nodes that the operator named for it. Those without a cluster will join it.</param>
-internal sealed record RestorePlace(MappedGroup? Group, IReadOnlyList<string> Named);
+internal sealed record RestoreDestination(MappedGroup? Group, IReadOnlyList<string> Named);
 
 /// <summary>
 /// Assigns a destination to each group of a backup, and checks everything that could make the restore fail. It only
 /// queries the nodes, so a refused restore changes nothing.
 /// </summary>
-internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> output)
+internal sealed class RestorePreflight(RestoreRequest request, Action<string> output)
 {
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>The ids of the destination groups that exist already.</summary>
-    public IEnumerable<string> GroupIds => Places.Select(place => place.Group?.Id).OfType<string>();
+    public IEnumerable<string> GroupIds => Destinations.Select(one => one.Group?.Id).OfType<string>();
 
-    private List<RestorePlace> Places => field ??= FindPlaces();
+    private List<RestoreDestination> Destinations => field ??= FindDestinations();
 
     /// <summary>Returns the destination of each group, in the backup's order.</summary>
     /// <param name="contents">The backup.</param>
     /// <param name="memory">The memory that each group's data needs, by group id.</param>
     /// <exception cref="IOException">The restore is refused; the message says why.</exception>
-    public IReadOnlyList<RestorePlace> Check(BackupContents contents, IReadOnlyDictionary<string, long> memory)
+    public IReadOnlyList<RestoreDestination> Check(BackupContents contents, IReadOnlyDictionary<string, long> memory)
     {
         int count = contents.Groups.Count;
-        if (wanted.Groups.Count > count)
+        if (request.Groups.Count > count)
         {
-            throw new IOException($"the backup has {count} groups, and {wanted.Groups.Count} are named: "
-                + "nodes of one group stand together, with commas between them");
+            throw new IOException($"the backup has {count} groups, and {request.Groups.Count} are named: "
+                + "separate the nodes of one group with commas");
         }
 
-        if (Places.Count != count)
+        if (Destinations.Count != count)
         {
-            throw new IOException($"the backup has {count} groups, and there are {Places.Count} at these addresses: "
-                + "name the nodes of as many groups, with blanks between the groups, and rebalance afterwards");
+            throw new IOException(
+                $"the backup has {count} groups, and there are {Destinations.Count} at these addresses: "
+                + "name the nodes of as many groups, with spaces between the groups, and rebalance afterwards");
         }
 
         // A group that still exists gets its own data back.
-        Queue<RestorePlace> others = new(Places.Where(place => contents.Groups.All(saved => saved.Id != place.Group?.Id)));
-        RestorePlace[] places =
-            [.. contents.Groups.Select(saved => Places.Find(place => place.Group?.Id == saved.Id) ?? others.Dequeue())];
+        Queue<RestoreDestination> others =
+            new(Destinations.Where(one => contents.Groups.All(saved => saved.Id != one.Group?.Id)));
+        RestoreDestination[] destinations =
+            [.. contents.Groups.Select(saved =>
+                Destinations.Find(one => one.Group?.Id == saved.Id) ?? others.Dequeue())];
         bool needsSharding = contents.Groups is not [{ Slots: [RestoreRun.AllSlots] }];
-        Dictionary<string, RestorePlace> processes = [];
-        foreach ((BackedUpGroup saved, RestorePlace place) in contents.Groups.Zip(places))
+        Dictionary<string, RestoreDestination> processes = [];
+        foreach ((BackedUpGroup saved, RestoreDestination destination) in contents.Groups.Zip(destinations))
         {
-            if (place.Group is { } group)
+            if (destination.Group is { } group)
                 CheckGroup(group, needsSharding);
 
-            foreach (string node in place.Named.Union(place.Group?.Addresses ?? []))
+            foreach (string node in destination.Named.Union(destination.Group?.Addresses ?? []))
             {
-                if (AskNode(node, isRequired: place.Named.Contains(node)) is not { } info)
+                if (AskNode(node, isRequired: destination.Named.Contains(node)) is not { } info)
                     continue;
 
                 // A node may have several addresses, so compare its run id.
-                if (!processes.TryAdd(info.Field("run_id"), place) && processes[info.Field("run_id")] != place)
+                string runId = info.Field("run_id");
+                if (!processes.TryAdd(runId, destination) && processes[runId] != destination)
                     throw new IOException($"{node} is named in two groups");
 
-                if (needsSharding && info.IsUninitialized && Call(node, "CONFIG", "GET", "raft.sharding").Items is [_, { Text: "no" }])
+                if (needsSharding && info.IsUninitialized
+                    && Call(node, "CONFIG", "GET", "raft.sharding").Items is [_, { Text: "no" }])
+                {
                     throw new IOException($"sharding is not enabled on {node}: set raft.sharding to yes on all nodes");
+                }
 
                 CheckCapacity(node, info, memory[saved.Id], saved.Size);
             }
         }
 
-        return places;
+        return destinations;
     }
 
-    private List<RestorePlace> FindPlaces()
+    private List<RestoreDestination> FindDestinations()
     {
-        GroupFounding founding = new(wanted.Access, output);
+        GroupFounding founding = new(request.Access, output);
         List<(string Id, string[] Members, IReadOnlyList<string> Named)> formed = [];
-        List<RestorePlace> unformed = [];
-        foreach (IReadOnlyList<string> nodes in wanted.Groups)
+        List<RestoreDestination> unformed = [];
+        foreach (IReadOnlyList<string> nodes in request.Groups)
         {
             if (nodes.Distinct().Count() < nodes.Count)
                 throw new IOException($"a node is named twice in {string.Join(',', nodes)}");
 
-            (string Node, RaftInfo Info)[] members =
+            (string Address, RaftInfo Info)[] members =
                 [.. nodes.Zip(founding.Survey(nodes)).Where(pair => !pair.Second.IsUninitialized)];
             switch (members.Select(member => member.Info.Field("raft_dbid")).Distinct().ToArray())
             {
                 case []:
-                    unformed.Add(new RestorePlace(null, nodes));
+                    unformed.Add(new RestoreDestination(null, nodes));
                     break;
                 case [var id]:
-                    formed.Add((id, [.. members.Select(member => member.Node)], nodes));
+                    formed.Add((id, [.. members.Select(member => member.Address)], nodes));
                     break;
                 default:
                     throw new IOException($"{string.Join(',', nodes)} are nodes of different groups: "
-                        + "put blanks between groups, and commas between the nodes of one");
+                        + "put spaces between groups, and commas between the nodes of one");
             }
         }
 
         return
         [
-            .. ClusterMap.Ask(wanted.Access, [.. formed.Select(group => group.Members)]).Select(group =>
-                new RestorePlace(group, [.. formed.Where(one => one.Id == group.Id).SelectMany(one => one.Named)])),
+            .. ClusterMap.Ask(request.Access, [.. formed.Select(group => group.Members)]).Select(group =>
+                new RestoreDestination(
+                    group, [.. formed.Where(one => one.Id == group.Id).SelectMany(one => one.Named)])),
             .. unformed,
         ];
     }
@@ -110,16 +118,16 @@ internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> out
         string name = $"group {group.Id[..BackupName.ClusterLength]} ({group.Addresses[0]})";
         RaftInfo leader = new(Call(group.Addresses[0], "INFO", "raft", "replication", "keyspace").Text);
         if (leader.IsLeader && leader.Field("role") == "slave")
-            throw new IOException($"{name} follows a Redis: end that with REPLICAOF NO ONE");
+            throw new IOException($"{name} replicates from a Redis: stop that with REPLICAOF NO ONE");
 
         long keys = leader.Fields.Values.Where(line => line.StartsWith("keys=", StringComparison.Ordinal))
             .Sum(line => long.Parse(line.Split('=', ',')[1], CultureInfo.InvariantCulture));
-        if (keys > 0 && !wanted.Replaces)
+        if (keys > 0 && !request.Replaces)
             throw new IOException($"{name}: the cluster has {keys} keys. With --replace they are lost");
 
         if (needsSharding)
         {
-            using RestoreTarget target = new(wanted.Access, group);
+            using RestoreTarget target = new(request.Access, group);
             target.EnsureSharding();
         }
     }
@@ -135,7 +143,8 @@ internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> out
         {
             throw new IOException($"{node} has memory for {InfoText.Human(capacity)} of data, and would need "
                 + $"{InfoText.Human(incoming)} for the backup beside the {InfoText.Human(used)} that it holds. "
-                + "Give the nodes more memory" + (incoming <= capacity ? ", or remove their keys first (FLUSHALL)" : ""));
+                + "Give the nodes more memory" + (incoming <= capacity
+                    ? ", or remove their keys first (FLUSHALL)" : ""));
         }
 
         // The backup goes into the log, and then into a snapshot before the log can shrink.
@@ -167,7 +176,7 @@ internal sealed class RestorePreflight(RestoreRequest wanted, Action<string> out
     private RespReply Call(string node, params IReadOnlyList<string> words)
     {
         (string host, int port) = HostPort.Parse(node);
-        using RespClient client = wanted.Access.Connect(host, port, AnswerLimit);
+        using RespClient client = request.Access.Connect(host, port, ReplyTimeout);
         return client.Call(words);
     }
 }

@@ -6,11 +6,11 @@ namespace Redis.Server.Modules.Backups;
 /// Restores the keys, users, scripts and slots of a backup into the groups of a cluster. A group's clients see either
 /// its previous data or the whole backup.
 /// </summary>
-/// <param name="wanted">The destination.</param>
+/// <param name="request">The destination.</param>
 /// <param name="preflight">Checks the nodes.</param>
 /// <param name="context">Receives the progress.</param>
 /// <param name="stop">Cancels the restore; the groups keep their previous data.</param>
-internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflight, ToolContext context,
+internal sealed class RestoreRun(RestoreRequest request, RestorePreflight preflight, ToolContext context,
     CancellationToken stop) : IDisposable
 {
     public const string AllSlots = "0-16383";
@@ -26,10 +26,10 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public BackupContents Verify(IBackupStore store, string name)
     {
-        BackupContents contents = Read(store, name, "checked", (group, piece) =>
+        BackupContents contents = Read(store, name, "checked", (group, chunk) =>
         {
             if (!_memory.ContainsKey(group.Id))
-                _memory[group.Id] = Math.Max(group.Size, RestoreAdmission.DeclaredMemory(piece.Span));
+                _memory[group.Id] = Math.Max(group.Size, RestoreAdmission.DeclaredMemory(chunk.Span));
         });
         Describe(contents, Output);
         return contents;
@@ -41,12 +41,14 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
     {
         Output($"restoring {name}");
         BackupContents contents = Verify(store, name);
-        IReadOnlyList<RestorePlace> places = preflight.Check(contents, _memory);
+        IReadOnlyList<RestoreDestination> destinations = preflight.Check(contents, _memory);
         stop.ThrowIfCancellationRequested();
-        Prepare(contents, places);
+        Prepare(contents, destinations);
 
-        Dictionary<string, RestoreTarget> targets = contents.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
-        BackupContents sent = Read(store, name, "sent", (group, piece) => targets.GetValueOrDefault(group.Id)?.Send(piece));
+        Dictionary<string, RestoreTarget> targets =
+            contents.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
+        BackupContents sent =
+            Read(store, name, "sent", (group, chunk) => targets.GetValueOrDefault(group.Id)?.Send(chunk));
         if (!sent.ToJson().SequenceEqual(contents.ToJson()))
             throw new IOException($"{name} was replaced while it was restored");
 
@@ -65,7 +67,7 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
             Output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
 
         if (_plan?.Unfinished is [_, ..] moves)
-            FinishMoves(moves);
+            CompleteMigrations(moves);
     }
 
     /// <summary>Prints a backup's time and groups.</summary>
@@ -84,23 +86,23 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
         foreach (RestoreTarget target in _targets)
         {
             if (!_isDone)
-                target.GiveUp();
+                target.Abort();
 
             target.Dispose();
         }
     }
 
     private BackupContents Read(IBackupStore store, string name, string verb,
-        Action<BackedUpGroup, ReadOnlyMemory<byte>> take)
+        Action<BackedUpGroup, ReadOnlyMemory<byte>> onChunk)
     {
         BackupContents? contents = null;
         TransferProgress? progress = null;
         store.Read(name, stream => contents = BackupArchive.Read(stream,
-            announced => progress = new TransferProgress(verb, announced.Size, Output), (group, piece) =>
+            announced => progress = new TransferProgress(verb, announced.Size, Output), (group, chunk) =>
             {
                 stop.ThrowIfCancellationRequested();
-                take(group, piece);
-                progress!.Add(piece.Length);
+                onChunk(group, chunk);
+                progress!.Add(chunk.Length);
             }));
         return contents!;
     }
@@ -108,16 +110,18 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
     /// <summary>
     /// Forms the groups that do not exist yet, and starts the restore in each, in the backup's order.
     /// </summary>
-    private void Prepare(BackupContents contents, IReadOnlyList<RestorePlace> places)
+    private void Prepare(BackupContents contents, IReadOnlyList<RestoreDestination> destinations)
     {
-        GroupFounding founding = new(wanted.Access, Output);
-        string[] ids = [.. places.Select(place => place.Named.Count > 0 ? founding.Ensure(place.Named) : place.Group!.Id)];
-        IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(wanted.Access, wanted.Groups);
-        if (!groups.Select(group => group.Id).Order(StringComparer.Ordinal).SequenceEqual(ids.Order(StringComparer.Ordinal)))
+        GroupFounding founding = new(request.Access, Output);
+        string[] ids = [.. destinations.Select(destination =>
+            destination.Named.Count > 0 ? founding.EnsureFormed(destination.Named) : destination.Group!.Id)];
+        IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(request.Access, request.Groups);
+        if (groups.Count != ids.Length || !groups.All(group => ids.Contains(group.Id)))
             throw new IOException("the groups of the cluster have changed meanwhile: try again");
 
-        _targets.AddRange(ids.Select(id => new RestoreTarget(wanted.Access, groups.First(group => group.Id == id))));
-        bool isAlone = contents.Groups is [var only] && only.Slots is [AllSlots] && _targets[0].Group.Slots is [AllSlots];
+        _targets.AddRange(ids.Select(id => new RestoreTarget(request.Access, groups.First(group => group.Id == id))));
+        bool isAlone =
+            contents.Groups is [var only] && only.Slots is [AllSlots] && _targets[0].Group.Slots is [AllSlots];
         if (!isAlone)
         {
             _targets.ForEach(target => target.EnsureSharding());
@@ -131,7 +135,7 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
     {
         try
         {
-            target.Begin(wanted.Replaces);
+            target.Begin(request.Replaces);
         }
         catch (NodeRefusalException refusal) when (refusal.Answer.EndsWith("keys", StringComparison.Ordinal))
         {
@@ -151,15 +155,15 @@ internal sealed class RestoreRun(RestoreRequest wanted, RestorePreflight preflig
     /// Completes the migrations that the backup interrupted. This may fail because the users have changed; all keys are
     /// served regardless.
     /// </summary>
-    private void FinishMoves(IReadOnlyList<SlotBatch> moves)
+    private void CompleteMigrations(IReadOnlyList<SlotBatch> moves)
     {
-        using StringWriter said = new();
+        using StringWriter reshardOutput = new();
         MappedGroup target = _targets[moves[0].To].Group;
-        int exitCode = (context with { Output = said, Stop = stop }).Run("reshard",
-            [target.Addresses[0], "--slots", $"{moves[0].Slots[0]}", "--to", target.Id, .. wanted.Access.Arguments]);
+        int exitCode = (context with { Output = reshardOutput, Stop = stop }).Run("reshard",
+            [target.Addresses[0], "--slots", $"{moves[0].Slots[0]}", "--to", target.Id, .. request.Access.Arguments]);
         int count = moves.Sum(move => move.Slots.Count);
         Output(exitCode == ExitCode.Success
-            ? $"{count} slots that were on their way have arrived"
-            : $"{count} slots are still on their way; rebalance or reshard goes on with them:\n{said}".TrimEnd());
+            ? $"{count} slots have finished migrating"
+            : $"{count} slots are still migrating; run rebalance or reshard to continue:\n{reshardOutput}".TrimEnd());
     }
 }

@@ -7,11 +7,11 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDisposable
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan BackpressureDelay = TimeSpan.FromMilliseconds(50);
 
     private readonly LeaderLink _leader = new(access, group.Addresses);
     private readonly RespWriter _request = new();
-    private string _number = "";
+    private string _restoreId = "";
     private long _offset;
 
     public MappedGroup Group => group;
@@ -20,42 +20,42 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     /// <param name="replaces">Whether the group's keys may be deleted.</param>
     /// <exception cref="IOException">The group refuses, for example because it has keys.</exception>
     public void Begin(bool replaces) =>
-        _number = Order(["RAFT.RESTORE", "BEGIN", .. replaces ? (string[])["REPLACE"] : []]);
+        _restoreId = Execute(["RAFT.RESTORE", "BEGIN", .. replaces ? (string[])["REPLACE"] : []]);
 
     /// <exception cref="IOException">Sharding is not enabled in the group.</exception>
-    public void EnsureSharding() => Order(["RAFT.SHARDGROUP", "STATE"]);
+    public void EnsureSharding() => Execute(["RAFT.SHARDGROUP", "STATE"]);
 
     /// <summary>Replaces the group's slot assignment.</summary>
-    public void Assign(IReadOnlyList<string> groups) => Order(["RAFT.SHARDGROUP", "REPLACE", .. groups]);
+    public void Assign(IReadOnlyList<string> groups) => Execute(["RAFT.SHARDGROUP", "REPLACE", .. groups]);
 
     /// <summary>Sends the next chunk of the RDB file.</summary>
-    public void Send(ReadOnlyMemory<byte> piece)
+    public void Send(ReadOnlyMemory<byte> chunk)
     {
         _request.Clear();
         _request.ArrayHeader(5);
         _request.BulkString("RAFT.RESTORE");
         _request.BulkString("PIECE");
-        _request.BulkString(_number);
+        _request.BulkString(_restoreId);
         _request.BulkString(_offset.ToString(System.Globalization.CultureInfo.InvariantCulture));
-        _request.BulkString(piece.Span);
-        _offset += piece.Length;
-        if (Checked(_leader.Call(_request.WrittenMemory)) == "1")
-            Thread.Sleep(Pause); // backpressure: the group is loading more slowly than this sends
+        _request.BulkString(chunk.Span);
+        _offset += chunk.Length;
+        if (ThrowIfError(_leader.Call(_request.WrittenMemory)) == "1")
+            Thread.Sleep(BackpressureDelay); // backpressure: the group is loading more slowly than this sends
     }
 
     /// <summary>Waits until the group has loaded and verified the file.</summary>
-    public void Check() => Order(["RAFT.RESTORE", "CHECK", _number]);
+    public void Check() => Execute(["RAFT.RESTORE", "CHECK", _restoreId]);
 
     /// <summary>Switches the group to the restored data, and returns the number of keys.</summary>
-    public string End() => Order(["RAFT.RESTORE", "END", _number]);
+    public string End() => Execute(["RAFT.RESTORE", "END", _restoreId]);
 
     /// <summary>Cancels the restore, if the group can be reached.</summary>
-    public void GiveUp()
+    public void Abort()
     {
         try
         {
-            if (_number.Length > 0)
-                Order(["RAFT.RESTORE", "ABORT"]);
+            if (_restoreId.Length > 0)
+                Execute(["RAFT.RESTORE", "ABORT"]);
         }
         catch (IOException)
         {
@@ -69,9 +69,9 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
         _request.Dispose();
     }
 
-    private string Order(IReadOnlyList<string> words) => Checked(_leader.Call(words));
+    private string Execute(IReadOnlyList<string> words) => ThrowIfError(_leader.Call(words));
 
-    private string Checked(RespReply reply) => reply.IsError
+    private string ThrowIfError(RespReply reply) => reply.IsError
         ? throw new NodeRefusalException($"group {group.Id[..8]} ({_leader.Address})", reply.Text
             + (reply.Text.Contains("sharding not enabled", StringComparison.Ordinal)
                 ? ": set raft.sharding to yes on all nodes" : "")) : reply.Text;

@@ -32,7 +32,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private readonly Lazy<TimeSpan> _timeout = syntax.ProgramTimeout();
     private readonly Lazy<NodeAccess> _access = syntax.Connection();
 
-    public static Subcommand Subcommand => new("restore", "Loads a backup or a past moment into a new or existing cluster.",
+    public static Subcommand Subcommand =>
+        new("restore", "Loads a backup or a past moment into a new or existing cluster.",
         syntax => syntax.HandleStoreCommand("restore", new RestoreTool(syntax).Run));
 
     private void Run(ToolContext context, CancellationToken stop)
@@ -79,7 +80,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         (IBackupStore store, string? file) = BackupStores.Find(from, _timeout.Value, stop);
         return (store, file ?? (_name.Value is { Length: > 0 } given ? given : null)
             ?? new BackupCatalog(store).Choose(cluster, () => _dryRun.Value ? [] : preflight.GroupIds, context.Report)
-            ?? throw new IOException($"there is no backup {(cluster.Length > 0 ? $"of cluster {cluster} " : "")}in {from}"));
+            ?? throw new IOException(
+                $"there is no backup {(cluster.Length > 0 ? $"of cluster {cluster} " : "")}in {from}"));
     }
 
     private (IBackupStore Store, string Name) Replay(

@@ -12,13 +12,13 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
 {
     private const int Niceness = 10;
 
-    private static readonly TimeSpan LongestLook = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan MaxPollInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan RenewInterval = TimeSpan.FromSeconds(4);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan TimeToEnd = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MaxRetryDelay = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
 
     private readonly CancellationTokenSource _stop = new();
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private Thread? _thread;
 
     private ServerOptions Options => services.Options;
@@ -31,8 +31,8 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()
     {
-        Options.Table.Changed += _ => Look();
-        Look();
+        Options.Table.Changed += _ => StartThreadIfEnabled();
+        StartThreadIfEnabled();
     }
 
     /// <summary>
@@ -42,12 +42,12 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     public void Dispose()
     {
         _stop.Cancel();
-        _thread?.Join(TimeToEnd);
+        _thread?.Join(StopTimeout);
     }
 
-    private void Look()
+    private void StartThreadIfEnabled()
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (_thread is null && Every > TimeSpan.Zero && !_stop.IsCancellationRequested)
             {
@@ -58,13 +58,13 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     }
 
     /// <summary>Whether the thread must continue. If not, the next change of options may start another.</summary>
-    private bool GoesOn()
+    private bool ShouldContinue()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            bool isWanted = Every > TimeSpan.Zero && !_stop.IsCancellationRequested;
-            _thread = isWanted || _stop.IsCancellationRequested ? _thread : null;
-            return isWanted;
+            bool isEnabled = Every > TimeSpan.Zero && !_stop.IsCancellationRequested;
+            _thread = isEnabled || _stop.IsCancellationRequested ? _thread : null;
+            return isEnabled;
         }
     }
 
@@ -73,21 +73,21 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         if (OperatingSystem.IsLinux())
             _ = SetPriority(0, 0, Niceness); // on Linux this affects only the calling thread
 
-        string before = "";
-        while (GoesOn())
+        string lastFailure = "";
+        while (ShouldContinue())
         {
-            TimeSpan pause = Least(LongestLook, Every / 10);
+            TimeSpan delay = Min(MaxPollInterval, Every / 10);
             if (IsDue)
             {
-                string trouble = TryBackUp();
-                if (trouble.Length > 0 && trouble != before)
-                    logger.LogWarning("The cluster could not be backed up: {Reason}", trouble);
+                string failure = TryBackUp();
+                if (failure.Length > 0 && failure != lastFailure)
+                    logger.LogWarning("The cluster could not be backed up: {Reason}", failure);
 
-                pause = trouble.Length > 0 ? Least(LongestPause, Every / 4) : pause;
-                before = trouble;
+                delay = failure.Length > 0 ? Min(MaxRetryDelay, Every / 4) : delay;
+                lastFailure = failure;
             }
 
-            _stop.Token.WaitHandle.WaitOne(pause);
+            _stop.Token.WaitHandle.WaitOne(delay);
         }
     }
 
@@ -101,10 +101,11 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
             NodeAccess access = Access();
             IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, [Options.AdvertisedAddress]);
             using LeaderLink leader = new(access, groups[0].Addresses);
-            if (!MayBackUp(leader))
+            if (!TryAcquireLease(leader))
                 return "";
 
-            IBackupStore store = BackupStores.Open(Options.PathOf(Options.Backups.To), BackupStores.DefaultTimeout, _stop.Token);
+            IBackupStore store =
+                BackupStores.Open(Options.PathOf(Options.Backups.To), BackupStores.DefaultTimeout, _stop.Token);
             using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
             (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
                 line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(Options.Backups.Keep);
@@ -129,7 +130,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         return new NodeAccess(user, password, Options.PeersUseTls ? TlsSettings.Load(Options).ClientTo : null);
     }
 
-    private bool MayBackUp(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
+    private bool TryAcquireLease(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
         services.Host.Group.NameOf(services.Host.Self.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
     {
         { IsError: true } refusal => throw new IOException(refusal.Text),
@@ -144,7 +145,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
 
         try
         {
-            _ = MayBackUp(leader);
+            _ = TryAcquireLease(leader);
         }
         catch (IOException)
         {
@@ -156,7 +157,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         }
     }
 
-    private static TimeSpan Least(TimeSpan one, TimeSpan other) => one < other ? one : other;
+    private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
 
     [LibraryImport("libc", EntryPoint = "setpriority")]
     private static partial int SetPriority(int which, int who, int niceness);

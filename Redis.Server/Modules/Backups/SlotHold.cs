@@ -28,13 +28,13 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         if (_leaders.Length == 0)
             return [new BackedUpGroup(groups[0].Id, groups[0].Slots, 0)];
 
-        if (AskAll() is not { } held)
+        if (HoldAll() is not { } held)
             return null;
 
         _marks = [.. held.Select(one => one.Mark)];
         try
         {
-            return Divide([.. held.Select(one => one.Group)]);
+            return AssignSlots([.. held.Select(one => one.Group)]);
         }
         catch (FormatException exception)
         {
@@ -44,11 +44,11 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     }
 
     /// <summary>Renews the pause, which expires unless it is requested periodically.</summary>
-    public void Prolong()
+    public void Renew()
     {
         try
         {
-            AskAll();
+            HoldAll();
         }
         catch (IOException)
         {
@@ -60,13 +60,13 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     /// <exception cref="IOException">A group has no leader, or refuses.</exception>
     public bool HasHeld()
     {
-        Obstacle = "slots have moved while the files were made";
-        return AskAll() is { } held && held.Select(one => one.Mark).SequenceEqual(_marks);
+        Obstacle = "slots have migrated while the snapshots were taken";
+        return HoldAll() is { } held && held.Select(one => one.Mark).SequenceEqual(_marks);
     }
 
     public void Dispose() => Array.ForEach(_leaders, leader => leader.Dispose());
 
-    private List<BackedUpGroup>? Divide(ShardGroup[] all)
+    private List<BackedUpGroup>? AssignSlots(ShardGroup[] all)
     {
         SlotPlan plan = new(all);
         int[] taken = [.. plan.Unfinished.SelectMany(batch => batch.Slots)];
@@ -74,7 +74,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         {
             if (plan.SlotsOf(number).Except(taken).Any(slot => group.RangeOf(slot, SlotRole.Migrating).IsValid))
             {
-                Obstacle = $"slots of group {group.Id[..8]} are on their way to a group that does not answer, and may "
+                Obstacle = $"slots of group {group.Id[..8]} are migrating to a group that does not reply, and may "
                     + "have some of their keys: start it, or take them back with reshard --back";
                 return null;
             }
@@ -89,18 +89,18 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     /// <summary>
     /// Requests the pause from all groups, even after a busy one; otherwise they might never be paused together.
     /// </summary>
-    private List<(string Mark, ShardGroup Group)>? AskAll()
+    private List<(string Mark, ShardGroup Group)>? HoldAll()
     {
-        List<(string, ShardGroup)> held = [.. _leaders.Select(Ask).OfType<(string, ShardGroup)>()];
+        List<(string, ShardGroup)> held = [.. _leaders.Select(Hold).OfType<(string, ShardGroup)>()];
         return held.Count == _leaders.Length ? held : null;
     }
 
-    private (string Mark, ShardGroup Group)? Ask(LeaderLink leader)
+    private (string Mark, ShardGroup Group)? Hold(LeaderLink leader)
     {
         RespReply reply = leader.Call("RAFT.SHARDGROUP", "HOLD");
         if (reply.IsError && reply.Text == MigrationBusy)
         {
-            Obstacle = $"{leader.Address} does not come to an end with the keys that it moves";
+            Obstacle = $"{leader.Address} is still busy migrating keys";
             return null;
         }
 
@@ -113,7 +113,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         if (holds || group.Ranges.All(range => range.Role != SlotRole.Migrating))
             return (mark.Text, group);
 
-        Obstacle = "slots are moving from group to group: try again when that is done (reshard)";
+        Obstacle = "slots are migrating: try again when reshard has finished";
         return null;
     }
 }

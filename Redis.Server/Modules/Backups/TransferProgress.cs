@@ -2,15 +2,17 @@ using System.Diagnostics;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Reports a long transfer at each tenth, and at least every few seconds. A small one is not reported.</summary>
+/// <summary>
+/// Reports a long transfer at each tenth, and at least every few seconds. A small one is not reported.
+/// </summary>
 /// <param name="verb">The operation, such as "sent".</param>
 /// <param name="total">The total number of bytes.</param>
 /// <param name="output">Receives the progress lines.</param>
 internal sealed class TransferProgress(string verb, long total, Action<string> output)
 {
-    private const long Small = 4 << 20;
+    private const long MinReportedBytes = 4 << 20;
 
-    private static readonly TimeSpan LongestSilence = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MaxReportInterval = TimeSpan.FromSeconds(5);
 
     private long _done;
     private long _reportedAt = Stopwatch.GetTimestamp();
@@ -19,8 +21,8 @@ internal sealed class TransferProgress(string verb, long total, Action<string> o
     {
         long before = _done;
         _done += bytes;
-        if (total > Small
-            && (_done * 10 / total > before * 10 / total || Stopwatch.GetElapsedTime(_reportedAt) > LongestSilence))
+        if (total > MinReportedBytes
+            && (_done * 10 / total > before * 10 / total || Stopwatch.GetElapsedTime(_reportedAt) > MaxReportInterval))
         {
             output($"  {verb} {InfoText.Human(_done)} of {InfoText.Human(total)} ({_done * 100 / total} %)");
             _reportedAt = Stopwatch.GetTimestamp();

@@ -16,7 +16,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
     private Metadata? _identity;
     private EntryId _logBase;
-    private bool _isSound = true;
+    private bool _isIntact = true;
 
     /// <summary>Whether a node can start from the directory. A failed check does not stop the others.</summary>
     /// <param name="directory">The data directory.</param>
@@ -34,9 +34,10 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
         string[] found = [.. names.Where(name => name.EndsWith(".rdb", StringComparison.Ordinal)
             || (!name.Contains(".rdb", StringComparison.Ordinal) && !name.EndsWith(".tmp", StringComparison.Ordinal)
-                && new FileInfo(Path.Combine(directory, name)).Length > 0 && IsRdbFile(Path.Combine(directory, name))))];
+                && new FileInfo(Path.Combine(directory, name)).Length > 0
+                    && IsRdbFile(Path.Combine(directory, name))))];
         return found.Length > 1
-            ? throw new StorageException($"Say with --dbfilename which file is the snapshot: {string.Join(", ", found.Order(StringComparer.Ordinal))}.")
+            ? throw new StorageException($"Several files could be the snapshot. Name one with --dbfilename: {string.Join(", ", found.Order(StringComparer.Ordinal))}.")
             : found.FirstOrDefault(DefaultSnapshot);
     }
 
@@ -69,7 +70,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         string[] logs = [];
         Check(() => logs = LogTool.LogsIn(directory) is [_, ..] found ? found
             : throw new StorageException($"There is no log in '{directory}'."));
-        if (!_isSound)
+        if (!_isIntact)
             return false;
 
         Check(CheckMetadata);
@@ -77,8 +78,8 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             Check(() => CheckLog(log));
 
         Check(() => CheckSnapshot(Path.Combine(directory, snapshotName ?? FindSnapshot(directory))));
-        output.WriteLine(_isSound ? "The directory is sound." : "A node cannot start from this directory.");
-        return _isSound;
+        output.WriteLine(_isIntact ? "The directory is sound." : "A node cannot start from this directory.");
+        return _isIntact;
     }
 
     private void Check(Action check)
@@ -90,18 +91,19 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         catch (Exception exception) when (exception is StorageException or IOException or UnauthorizedAccessException)
         {
             output.WriteLine(exception.Message);
-            _isSound = false;
+            _isIntact = false;
         }
     }
 
     private void CheckMetadata()
     {
         string path = Path.Combine(directory, MetadataFile.FileName);
-        (Metadata? found, bool isWhole) = Disk.Exists(path) ? LogTool.ReadMetadata(path) : default;
+        (Metadata? found, bool hasBothCopies) = Disk.Exists(path) ? LogTool.ReadMetadata(path) : default;
         _identity = found is { ClusterId.Length: > 0 } ? found
-            : throw new StorageException($"'{path}', which says whose log this is and how the node voted, is missing or empty.");
-        output.WriteLine($"{MetadataFile.FileName}: node {found.NodeId} of cluster {found.ClusterId}, term {found.Term}.");
-        if (!isWhole)
+            : throw new StorageException($"'{path}', which holds the node's identity and vote, is missing or empty.");
+        output.WriteLine(
+            $"{MetadataFile.FileName}: node {found.NodeId} of cluster {found.ClusterId}, term {found.Term}.");
+        if (!hasBothCopies)
             output.WriteLine("warning: one of its two copies is damaged or older. The node repairs that when it starts.");
     }
 

@@ -8,11 +8,11 @@ namespace Redis.Server.Tools;
 /// <param name="text">Selects commands with an argument that contains this, ignoring ASCII case; empty for any.</param>
 internal sealed class EntryText(string command, byte[] text)
 {
-    private const int MostCommands = 8;
-    private const int MostWords = 6;
-    private const int LongestWord = 48;
+    private const int MaxCommands = 8;
+    private const int MaxArguments = 6;
+    private const int MaxArgumentLength = 48;
 
-    private readonly byte[] _wanted = [.. text.Select(Lower)];
+    private readonly byte[] _pattern = [.. text.Select(Lower)];
     private RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private byte[] _lowered = [];
 
@@ -61,7 +61,7 @@ internal sealed class EntryText(string command, byte[] text)
     /// </summary>
     private static string Quote(ReadOnlySpan<byte> word)
     {
-        ReadOnlySpan<byte> shown = word[..Math.Min(word.Length, LongestWord)];
+        ReadOnlySpan<byte> shown = word[..Math.Min(word.Length, MaxArgumentLength)];
         StringBuilder quoted = new();
         foreach (byte value in shown)
         {
@@ -78,7 +78,7 @@ internal sealed class EntryText(string command, byte[] text)
     private static string LineOf(CommandArgs args)
     {
         // ACL rules contain password hashes.
-        int count = Math.Min(args.Count, args.Is(0, "raft.setuser"u8) ? 2 : MostWords);
+        int count = Math.Min(args.Count, args.Is(0, "raft.setuser"u8) ? 2 : MaxArguments);
         StringBuilder line = new(Quote(args[0]).ToUpperInvariant());
         for (int i = 1; i < count; i++)
             line.Append(' ').Append(Quote(args[i]));
@@ -117,14 +117,14 @@ internal sealed class EntryText(string command, byte[] text)
             if (args.Count > OnceCommand.HeadWords && args.Is(0, "raft.once"u8))
                 args = args.From(OnceCommand.HeadWords);
 
-            if (args.Count > 0 && IsMatch(args) && ++found <= MostCommands)
+            if (args.Count > 0 && IsMatch(args) && ++found <= MaxCommands)
                 lines.Add(LineOf(args));
 
             frames = frames[length..];
         }
 
         return found == 0 && IsSearch ? null
-            : prefix + string.Join("; ", lines) + (found > MostCommands ? $"; and {found - MostCommands} more" : "");
+            : prefix + string.Join("; ", lines) + (found > MaxCommands ? $"; and {found - MaxCommands} more" : "");
     }
 
     private bool IsMatch(CommandArgs args)
@@ -132,7 +132,7 @@ internal sealed class EntryText(string command, byte[] text)
         if (command.Length > 0 && !Ascii.EqualsIgnoreCase(args[0], command))
             return false;
 
-        bool contains = _wanted.Length == 0;
+        bool contains = _pattern.Length == 0;
         for (int i = 0; i < args.Count && !contains; i++)
         {
             ReadOnlySpan<byte> word = args[i];
@@ -140,7 +140,7 @@ internal sealed class EntryText(string command, byte[] text)
             for (int at = 0; at < word.Length; at++)
                 _lowered[at] = Lower(word[at]);
 
-            contains = _lowered.AsSpan(0, word.Length).IndexOf(_wanted) >= 0;
+            contains = _lowered.AsSpan(0, word.Length).IndexOf(_pattern) >= 0;
         }
 
         return contains;

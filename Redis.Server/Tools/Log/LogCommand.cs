@@ -5,11 +5,12 @@ namespace Redis.Server.Tools;
 /// <summary>The subcommands <c>log show</c> and <c>log verify</c>. They change nothing and take no lock.</summary>
 internal static class LogCommand
 {
-    public static Subcommand Subcommand => new("log", "Shows or verifies a node's files, and changes nothing.", syntax =>
+    public static Subcommand Subcommand => new("log", "Shows or verifies a node's files.", syntax =>
     {
-        syntax.Describe("The exit code is 3 if they are damaged.");
+        syntax.Describe("It changes nothing. The exit code is 3 if they are damaged.");
         syntax.Add(new Subcommand("show", "Prints the log's entries with their times and commands.", DefineShow));
-        syntax.Add(new Subcommand("verify", "Checks the metadata, log and snapshot of a data directory.", DefineVerify));
+        syntax.Add(
+            new Subcommand("verify", "Checks the metadata, log and snapshot of a data directory.", DefineVerify));
     });
 
     /// <summary>Declares the options that select entries.</summary>
@@ -17,7 +18,8 @@ internal static class LogCommand
     {
         Lazy<string?> command = syntax.Text("--command", "name", "Only entries with this command.");
         Lazy<string?> text = syntax.Text("--grep", "text", "Only commands that contain this text, ignoring case.");
-        return new(() => command.Value is "" || text.Value is "" ? throw syntax.Invalid("the text to search for is empty")
+        return new(() => command.Value is "" || text.Value is ""
+            ? throw syntax.Invalid("the text to search for is empty")
             : new EntryText(command.Value ?? "", ByteText.Bytes(text.Value ?? "")));
     }
 
@@ -26,12 +28,14 @@ internal static class LogCommand
         Lazy<IReadOnlyList<string>> path = syntax.Positional("directory", "A data directory.", text => text, max: 1);
         Lazy<string?> snapshot = syntax.Text("--dbfilename", "name", "The snapshot's name, if it is ambiguous.");
         syntax.Handle(context =>
-            DirectoryCheck.Run(path.Value[0], snapshot.Value, context.Output) ? ExitCode.Success : ExitCode.DataDamaged);
+            DirectoryCheck.Run(path.Value[0], snapshot.Value, context.Output)
+                ? ExitCode.Success : ExitCode.DataDamaged);
     }
 
     private static void DefineShow(SubcommandSyntax syntax)
     {
-        Lazy<IReadOnlyList<string>> paths = syntax.Positional("path", "Log segments or data directories.", text => text);
+        Lazy<IReadOnlyList<string>> paths =
+            syntax.Positional("path", "Log segments or data directories.", text => text);
         Lazy<EntryText> filter = DefineFilter(syntax);
         syntax.Handle(context => Show(paths.Value, filter.Value, context.Output));
     }
@@ -56,7 +60,8 @@ internal static class LogCommand
             if (files.Length == 0)
                 output.WriteLine($"There is no log in '{path}'.");
 
-            return files.Length > 0 && files.All(file => LogTool.Show(file, output, entries.Describe, entries.IsSearch));
+            return files.Length > 0
+                && files.All(file => LogTool.Show(file, output, entries.Describe, entries.IsSearch));
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

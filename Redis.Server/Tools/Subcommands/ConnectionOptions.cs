@@ -1,6 +1,8 @@
 namespace Redis.Server.Tools;
 
-/// <summary>The options with which a subcommand connects and authenticates to nodes. The names are redis-cli's.</summary>
+/// <summary>
+/// The options with which a subcommand connects and authenticates to nodes. The names are redis-cli's.
+/// </summary>
 internal static class ConnectionOptions
 {
     private static readonly (string Name, string ValueName, string ServerOption, string Description)[] Files =

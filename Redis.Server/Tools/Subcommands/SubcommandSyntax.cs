@@ -104,9 +104,12 @@ internal sealed class SubcommandSyntax
     public Lazy<IReadOnlyList<T>> Positional<T>(
         string name, string description, Func<string, T> parse, int min = 1, int max = 100_000) =>
         AddArgument(name, description, new Cli.ArgumentArity(min, max), text =>
-            text.StartsWith("--", StringComparison.Ordinal) ? throw new FormatException("unknown option") : parse(text));
+            text.StartsWith("--", StringComparison.Ordinal)
+                ? throw new FormatException("unknown option") : parse(text));
 
-    /// <summary>Everything that is not an option of this subcommand, unchanged: server options in Redis's syntax.</summary>
+    /// <summary>
+    /// Everything that is not an option of this subcommand, unchanged: server options in Redis's syntax.
+    /// </summary>
     public Lazy<IReadOnlyList<string>> ServerArguments(string description)
     {
         _invocation.PassesThrough = true;

@@ -6,7 +6,8 @@ internal static class ArchiveCatalog
     /// <summary>For each group, a line for each base and each continuous range of entries, and for each gap.</summary>
     public static IEnumerable<string> Lines(IEnumerable<ArchiveName> files)
     {
-        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group).OrderBy(group => group.Key, StringComparer.Ordinal))
+        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group)
+            .OrderBy(group => group.Key, StringComparer.Ordinal))
         {
             yield return $"log archive of group {group.Key}";
             ArchiveName? previous = null;

@@ -21,12 +21,19 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
     private const string TimeFormat = "yyyyMMdd'T'HHmmssfff'Z'";
 
     /// <summary>Null for any other file name.</summary>
-    public static ArchiveName? Parse(string name) =>
-        name.Split('-', '.') is
-            ["archive", { Length: BackupName.ClusterLength } group, var first, var last, var from, var to, var term, var kind]
-        && (Number(first), Number(last), Time(from), Time(to), Number(term)) is ({ } a, { } b, { } c, { } d, { } e)
-        && new ArchiveName(group, a, b, c, d, e, kind == "rdb") is var parsed && parsed.ToString() == name
-            ? parsed : null;
+    public static ArchiveName? Parse(string name)
+    {
+        string[] parts = name.Split('-', '.');
+        if (parts is not ["archive", { Length: BackupName.ClusterLength } group, _, _, _, _, _, var extension]
+            || (Number(parts[2]), Number(parts[3]), Number(parts[6])) is not ({ } first, { } last, { } term)
+            || (Time(parts[4]), Time(parts[5])) is not ({ } from, { } to))
+        {
+            return null;
+        }
+
+        ArchiveName parsed = new(group, first, last, from, to, term, IsBase: extension == "rdb");
+        return parsed.ToString() == name ? parsed : null;
+    }
 
     /// <summary>The archive's files among a store's names.</summary>
     public static List<ArchiveName> In(IEnumerable<string> names) => [.. names.Select(Parse).OfType<ArchiveName>()];

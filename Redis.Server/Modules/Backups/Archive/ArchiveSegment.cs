@@ -52,7 +52,8 @@ internal sealed class ArchiveSegment : IDisposable
         byte[] bytes = file.GetBuffer();
         int length = (int)file.Length - SHA256.HashSizeInBytes;
         if (length <= Magic.Length || !bytes.AsSpan().StartsWith(Magic)
-            || !SHA256.HashData(bytes.AsSpan(0, length)).AsSpan().SequenceEqual(bytes.AsSpan(length, SHA256.HashSizeInBytes)))
+            || !SHA256.HashData(bytes.AsSpan(0, length)).AsSpan()
+                .SequenceEqual(bytes.AsSpan(length, SHA256.HashSizeInBytes)))
         {
             throw new InvalidDataException("it is damaged: its checksum does not match");
         }

@@ -29,7 +29,9 @@ internal sealed class ArchiveWriter(
 
     public void Add(in LogEntry entry) => _segment.Add(entry);
 
-    /// <summary>Stores the entries that were added; false if there are none. After a failure they stay buffered.</summary>
+    /// <summary>
+    /// Stores the entries that were added; false if there are none. After a failure they stay buffered.
+    /// </summary>
     /// <exception cref="IOException">The store has failed.</exception>
     /// <exception cref="InvalidDataException">The store returned other bytes than it received.</exception>
     public bool Flush()
@@ -56,7 +58,8 @@ internal sealed class ArchiveWriter(
     {
         ArchiveName name = new(BackupName.ShortId(groupId), last.Index, last.Index, last.Time, last.Time, term, true);
         store.Put(name.ToString(),
-            output => SnapshotFile.Copy(snapshot, output, stop), stored => SnapshotFile.Copy(stored, Stream.Null, stop));
+            output => SnapshotFile.Copy(snapshot, output, stop),
+            stored => SnapshotFile.Copy(stored, Stream.Null, stop));
         Position = last;
         BeginSegment();
     }

@@ -94,7 +94,9 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         }
     }
 
-    /// <summary>Kills a storage program that is running. The event stays usable, because leadership may still change.</summary>
+    /// <summary>
+    /// Kills a storage program that is running. The event stays usable, because leadership may still change.
+    /// </summary>
     public void Dispose()
     {
         _stop.Cancel();
@@ -211,7 +213,8 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
 
     /// <summary>Estimates the backlog from the average size of an entry.</summary>
     private bool HasLargeBacklog(ArchiveWriter writer) => Consensus.Read((server, log) =>
-        (double)(server.Cursors.Committed - writer.Position.Index) * log.FileSize / (log.Last.Index - log.Base.Index + 1)
+        (double)(server.Cursors.Committed - writer.Position.Index) * log.FileSize
+            / (log.Last.Index - log.Base.Index + 1)
             > Math.Min(MaxBacklogBytes, services.Options.Raft.LogMaxFileSize / 16), false);
 
     /// <summary>Adds committed entries until the segment is full; false if the next one has been compacted.</summary>
@@ -246,8 +249,8 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         writer.WriteBase(snapshot, last);
         if (before.Index > 0)
         {
-            logger.LogWarning("The log archive has a gap between {Before} and {After}: the log was compacted before those "
-                + "entries were archived. No moment in between can be restored", before, last);
+            logger.LogWarning("The log archive has a gap between {Before} and {After}: the log was compacted "
+                + "before those entries were archived. No moment in between can be restored", before, last);
         }
 
         CommitCheckpoint(last, isAfterGap: before.Index > 0);
@@ -280,7 +283,8 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         {
             if (_failureLoggedAt is not { } last || Stopwatch.GetElapsedTime(last) > FailureLogInterval)
             {
-                bool isBug = exception is not (IOException or InvalidDataException or FormatException or StorageException);
+                bool isBug =
+                    exception is not (IOException or InvalidDataException or FormatException or StorageException);
                 logger.LogWarning(isBug ? exception : null, "The log cannot be archived: {Reason}", exception.Message);
                 _failureLoggedAt = Stopwatch.GetTimestamp();
             }

@@ -29,7 +29,8 @@ internal sealed class DirectoryHistory : IHistorySource
             // Opened first, because a running node may replace it with one that is too new.
             string snapshot = Path.Combine(path, DirectoryCheck.FindSnapshot(path));
             _snapshot = File.Exists(snapshot)
-                ? new FileStream(snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete) : null;
+                ? new FileStream(
+                    snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete) : null;
             string logName = DirectoryCheck.CopyLog(path, scratch);
             _copy = DataDirectory.Open(scratch, new PosixDisk());
             using MetadataFile metadata = MetadataFile.Open(_copy);

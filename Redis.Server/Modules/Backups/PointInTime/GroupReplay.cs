@@ -111,8 +111,8 @@ internal sealed class GroupReplay(
     }
 
     /// <summary>
-    /// Whether a log that ends with this entry has everything up to the target. An archive must prove that. A node's log
-    /// simply ends when its group is idle.
+    /// Whether a log that ends with this entry has everything up to the target. An archive must prove that. A node's
+    /// log simply ends when its group is idle.
     /// </summary>
     private bool IsComplete(long index, long time, LogRange? end) =>
         target.IsReachedBy(index, time) || (!target.IsIndex && end is { IsNodeLog: true } && end.Last == index
@@ -123,9 +123,10 @@ internal sealed class GroupReplay(
         string end = $"entry {index} ({LogPoint.Format(time)})";
         LogRange? next = history.Ranges.Where(range => range.Group == group && range.First > index + 1)
             .MinBy(range => range.First);
-        return new IOException((problems.Count > 0 ? $"the log of group {group} cannot be read after {end}: {string.Join("; ", problems)}"
-            : next is not null ? $"the log of group {group} has a gap between {end} and entry {next.First} ({LogPoint.Format(next.From)})"
-            : $"the log of group {group} ends with {end}. If its leader is running, try again in a minute")
-            + $". To restore what there is, use --until {LogPoint.Format(time)}");
+        string reason = problems.Count > 0 ? $"cannot be read after {end}: {string.Join("; ", problems)}"
+            : next is not null ? $"has a gap between {end} and entry {next.First} ({LogPoint.Format(next.From)})"
+            : $"ends with {end}. If its leader is running, try again in a minute";
+        return new IOException(
+            $"the log of group {group} {reason}. To restore what there is, use --until {LogPoint.Format(time)}");
     }
 }

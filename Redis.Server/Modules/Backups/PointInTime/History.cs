@@ -53,7 +53,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             {
                 if (entry.Index > index)
                 {
-                    // Log matching (Raft paper, section 5.3): entries continue a log only if their predecessor is in it.
+                    // Log matching (Raft paper, section 5.3): entries continue a log only if their predecessor is in
+                    // it.
                     if (entry.Index != index + 1
                         || (expected is { } last && (previous, previousTime ?? last.Time) != (last.Id, last.Time)))
                     {
@@ -71,7 +72,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     }
 
     /// <summary>Opens a range that has an entry. Archived entries are preferred, because they are committed.</summary>
-    private (LogRange Range, LogExcerpt Excerpt)? Open(string group, long index, HashSet<string> tried, List<string> problems)
+    private (LogRange Range, LogExcerpt Excerpt)? Open(
+        string group, long index, HashSet<string> tried, List<string> problems)
     {
         while (_ranges.Where(range => range.Group == group && range.First <= index && range.Last >= index
             && !tried.Contains(range.Name)).MaxBy(range => (!range.IsNodeLog, range.Last)) is { } next)

@@ -18,7 +18,9 @@ internal sealed record ReplayBase(string Name, long Index, long Time, Action<Str
 internal sealed record LogRange(
     string Name, string Group, long First, long Last, long From, long To, Func<LogExcerpt> Read)
 {
-    /// <summary>Whether this is a node's log, which has the newest entries, but may end with uncommitted ones.</summary>
+    /// <summary>
+    /// Whether this is a node's log, which has the newest entries, but may end with uncommitted ones.
+    /// </summary>
     public bool IsNodeLog { get; init; }
 }
 

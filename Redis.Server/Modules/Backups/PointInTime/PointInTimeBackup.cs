@@ -93,7 +93,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         if (ranges.Any(own => own.Any(range => range.Role != SlotRole.Stable)) || owned < slots.Sum(own => own.Length)
             || groups.Exists(group => group.Topology?.Assigned > owned))
         {
-            throw new IOException("slots were migrating between groups at that time: choose a time before or after that");
+            throw new IOException(
+                "slots were migrating between groups at that time: choose a time before or after that");
         }
 
         return [.. groups.Select((group, i) =>
@@ -114,7 +115,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         try
         {
             files.AddRange(groups.Select(group =>
-                new FileStream(group.Path, FileMode.Open, FileAccess.Read, FileShare.Read, 0, FileOptions.DeleteOnClose)));
+                new FileStream(
+                    group.Path, FileMode.Open, FileAccess.Read, FileShare.Read, 0, FileOptions.DeleteOnClose)));
             using FileStream output = File.Create(Path.Combine(_scratch.FullName, name));
             BackupArchive.Write(output, contents, files);
         }

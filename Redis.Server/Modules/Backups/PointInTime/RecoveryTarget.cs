@@ -22,8 +22,8 @@ internal sealed record RecoveryTarget(long MaxTime, long MaxIndex)
                 from time in (string[])["HH:mm", "HH:mm:ss.FFFFFFF"]
                 from zone in (string[])["K", " K", " 'UTC'"]
                 select $"yyyy-MM-dd{separator}{time}{zone}"];
-        return DateTimeOffset.TryParseExact(
-            text.Trim(), formats, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset parsed)
+        return DateTimeOffset.TryParseExact(text.Trim(), formats, CultureInfo.InvariantCulture,
+            DateTimeStyles.AssumeUniversal, out DateTimeOffset parsed)
             ? parsed.ToUnixTimeMilliseconds()
             : throw new FormatException("expected a date and time such as 2026-07-31T14:02:59Z");
     }

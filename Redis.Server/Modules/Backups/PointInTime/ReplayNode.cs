@@ -7,11 +7,14 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// An isolated node that is fed entries as a follower is fed by its leader. Entries are applied by the same code as in
-/// the cluster, and the node compacts its log by itself, so memory and disk use do not grow with the length of a replay.
+/// the cluster, and the node compacts its log by itself, so memory and disk use do not grow with the length of a
+/// replay.
 /// </summary>
 internal sealed class ReplayNode : IDisposable
 {
-    /// <summary>The snapshot's name in the directory: first the base, and after <see cref="Finish"/> the result.</summary>
+    /// <summary>
+    /// The snapshot's name in the directory: first the base, and after <see cref="Finish"/> the result.
+    /// </summary>
     public const string SnapshotName = "dump.rdb";
 
     // No member has these ids, so that the replayed membership changes never concern this node.
@@ -96,7 +99,9 @@ internal sealed class ReplayNode : IDisposable
             WaitForApply(_unapplied.Dequeue());
     }
 
-    /// <summary>Gives up if nothing is applied, because a script may be waiting for an entry that was not sent yet.</summary>
+    /// <summary>
+    /// Gives up if nothing is applied, because a script may be waiting for an entry that was not sent yet.
+    /// </summary>
     private void WaitForApply(long index)
     {
         (long applied, long progressAt) = (_node.AppliedIndex, Stopwatch.GetTimestamp());

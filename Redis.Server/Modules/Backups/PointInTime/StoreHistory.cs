@@ -46,7 +46,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
     }
 
     private void Extract(string name, string group, Stream output) =>
-        store.Read(name, stream => BackupArchive.Read(stream, take: (saved, chunk) =>
+        store.Read(name, stream => BackupArchive.Read(stream, onChunk: (saved, chunk) =>
         {
             stop.ThrowIfCancellationRequested();
             if (saved.ShortId == group)

@@ -14,7 +14,9 @@ internal sealed record ArchiveCheckpoint(LogPoint Last, long Gaps, long GapFrom,
     public static ArchiveCheckpoint None { get; } = new(default, 0, 0, 0);
 }
 
-/// <summary>The replicated checkpoint of <see cref="LogArchiver"/>. Apply thread only, except for <see cref="Current"/>.</summary>
+/// <summary>
+/// The replicated checkpoint of <see cref="LogArchiver"/>. Apply thread only, except for <see cref="Current"/>.
+/// </summary>
 internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-archive";
@@ -53,7 +55,8 @@ internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
     public void Restore(RdbExtras extras)
     {
         string text = extras.Find(Field) is { } bytes ? Encoding.ASCII.GetString(bytes) : "0 0 0 0 0 0";
-        _current = Array.ConvertAll(text.Split(' '), Parse) is [var term, var index, var time, var gaps, var from, var to]
+        _current =
+            Array.ConvertAll(text.Split(' '), Parse) is [var term, var index, var time, var gaps, var from, var to]
             ? new ArchiveCheckpoint(new LogPoint(new EntryId(term, index), time), gaps, from, to)
             : throw new FormatException($"the field {Field} is malformed");
 

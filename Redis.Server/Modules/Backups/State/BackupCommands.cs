@@ -60,36 +60,36 @@ internal static class BackupCommands
     private static void Restore(CommandContext context, CommandArgs args)
     {
         Restoring restoring = context.Restoring;
-        long number = 0;
+        long id = 0;
         if (args.Is(1, "begin"u8) && (args.Count == 2 || (args.Count == 3 && args.Is(2, "replace"u8))))
         {
-            if (restoring.Begin(replaces: args.Count == 3, out string error) is > 0 and long begun)
-                context.Reply.Integer(begun);
+            if (restoring.Begin(replaces: args.Count == 3, out string error) is > 0 and long newId)
+                context.Reply.Integer(newId);
             else
                 context.Reply.Error(error);
         }
         else if (args.Count == 2 && args.Is(1, "abort"u8))
         {
-            restoring.GiveUp();
+            restoring.Abort();
             context.Reply.Ok();
         }
-        else if (args.Count > 2 && !context.TryInteger(args[2], out number))
+        else if (args.Count > 2 && !context.TryInteger(args[2], out id))
         {
             // TryInteger has written the error.
         }
         else if (args.Count == 5 && args.Is(1, "piece"u8))
         {
             if (context.TryInteger(args[3], out long offset))
-                Answer(context, restoring.Add(number, offset, args[4]), restoring.IsFull ? 1 : 0);
+                Reply(context, restoring.Add(id, offset, args[4]), restoring.IsFull ? 1 : 0);
         }
         else if (args.Count == 3 && args.Is(1, "check"u8))
         {
-            Answer(context, restoring.Complete(number), 0);
+            Reply(context, restoring.Complete(id), 0);
         }
         else if (args.Count == 3 && args.Is(1, "end"u8))
         {
-            string? refusal = restoring.End(number);
-            Answer(context, refusal, context.Databases.Count);
+            string? refusal = restoring.End(id);
+            Reply(context, refusal, context.Databases.Count);
         }
         else
         {
@@ -97,10 +97,10 @@ internal static class BackupCommands
         }
     }
 
-    private static void Answer(CommandContext context, string? error, long answer)
+    private static void Reply(CommandContext context, string? error, long value)
     {
         if (error is null)
-            context.Reply.Integer(answer);
+            context.Reply.Integer(value);
         else
             context.Reply.Error(error);
     }

@@ -10,7 +10,7 @@ internal sealed class BackupOrigins(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-backup-origins";
     private const string WriterField = "raft-cluster-id";
-    private const int MostOrigins = 32;
+    private const int MaxOrigins = 32;
 
     private string[] _origins = [];
 
@@ -28,7 +28,7 @@ internal sealed class BackupOrigins(CommandContext context) : ISnapshotPart
     public void RestoreBackup(RdbExtras extras)
     {
         if (context.Version >= GroupVersion.BackupOrigins)
-            _origins = [.. Words(extras, WriterField).Union(In(extras)).Union(_origins).Take(MostOrigins)];
+            _origins = [.. Words(extras, WriterField).Union(In(extras)).Union(_origins).Take(MaxOrigins)];
     }
 
     private static string[] Words(RdbExtras extras, string field) =>

@@ -12,15 +12,15 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     private const string Field = "raft-backup";
 
     // The holder renews the lease every few seconds.
-    private const long SilenceMilliseconds = 15_000;
+    private const long LeaseMilliseconds = 15_000;
 
     // Other nodes wait for this fraction of the interval longer than the node that took the last backup. So all backups
     // end up in one directory, even if it is not shared.
-    private const int LatePart = 10;
+    private const int TakeoverDivisor = 10;
 
     private string _node = "";
     private bool _isRunning;
-    private long _heardAt;
+    private long _renewedAt;
     private long _lastAt;
 
     /// <summary>The cluster time of the last backup, in milliseconds; 0 if none is known. Any thread.</summary>
@@ -32,12 +32,12 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     public bool TryBegin(string node, long interval)
     {
         bool isOwn = _node == node;
-        long due = _lastAt + interval + (isOwn || _lastAt == 0 ? 0 : interval / LatePart);
-        bool isTaken = _isRunning && !isOwn && context.Now - _heardAt < SilenceMilliseconds;
+        long due = _lastAt + interval + (isOwn || _lastAt == 0 ? 0 : interval / TakeoverDivisor);
+        bool isTaken = _isRunning && !isOwn && context.Now - _renewedAt < LeaseMilliseconds;
         if (isTaken || context.Now < due)
             return false;
 
-        (_node, _isRunning, _heardAt) = (node, true, context.Now);
+        (_node, _isRunning, _renewedAt) = (node, true, context.Now);
         return true;
     }
 
@@ -53,17 +53,17 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
         if (_node.Length > 0 || _lastAt > 0)
         {
             extras.Add(Field, Encoding.Latin1.GetBytes(string.Create(CultureInfo.InvariantCulture,
-                $"{_lastAt} {_heardAt} {(_isRunning ? 1 : 0)} {_node}")));
+                $"{_lastAt} {_renewedAt} {(_isRunning ? 1 : 0)} {_node}")));
         }
     }
 
     public void Restore(RdbExtras extras)
     {
         string text = extras.Find(Field) is { } bytes ? Encoding.Latin1.GetString(bytes) : "0 0 0 ";
-        if (text.Split(' ') is not [var last, var heard, var running, var node])
-            throw new FormatException($"'{text}' does not say when the cluster was backed up");
+        if (text.Split(' ') is not [var last, var renewed, var running, var node])
+            throw new FormatException($"'{text}' is not a valid value of {Field}");
 
-        (_node, _isRunning, _heardAt) = (node, running == "1", Parse(heard));
+        (_node, _isRunning, _renewedAt) = (node, running == "1", Parse(renewed));
         Volatile.Write(ref _lastAt, Parse(last));
 
         static long Parse(string number) => long.Parse(number, NumberStyles.None, CultureInfo.InvariantCulture);

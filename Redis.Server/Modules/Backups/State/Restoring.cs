@@ -19,12 +19,12 @@ internal sealed record RestoreProgress(long Received, long ActiveAt)
 /// </summary>
 internal sealed class Restoring(CommandContext context)
 {
-    private const string NotOn = "ERR this restore is not under way: it was given up, or another one has begun";
+    private const string NotInProgress = "ERR this restore is not under way: it was given up, or another one has begun";
 
     private IncomingCopy? _copy;
-    private long _number;
+    private long _id;
     private volatile RestoreProgress _progress = new(0, 0);
-    private long _ended;
+    private long _completedId;
 
     /// <summary>Whether a restore is in progress, during which clients cannot write. Any thread.</summary>
     public bool IsOn => Volatile.Read(ref _copy) is { } copy && copy == context.Replacement.Copy;
@@ -50,17 +50,17 @@ internal sealed class Restoring(CommandContext context)
             return 0;
 
         context.Waiting.UnblockAll();
-        (_number, _progress) = (context.Entry.Index, new RestoreProgress(0, context.Now));
+        (_id, _progress) = (context.Entry.Index, new RestoreProgress(0, context.Now));
         Volatile.Write(ref _copy, context.Replacement.BeginCopy());
         Begun?.Invoke();
-        return _number;
+        return _id;
     }
 
     /// <summary>Adds a chunk, and ignores one that was sent again. Returns an error reply, or null.</summary>
-    public string? Add(long number, long offset, ReadOnlySpan<byte> piece)
+    public string? Add(long id, long offset, ReadOnlySpan<byte> piece)
     {
-        if (Find(number) is not { } copy)
-            return NotOn;
+        if (Find(id) is not { } copy)
+            return NotInProgress;
 
         if (offset > _progress.Received)
             return $"ERR the next piece begins at {_progress.Received}";
@@ -80,14 +80,14 @@ internal sealed class Restoring(CommandContext context)
     /// <summary>
     /// Waits until the file is loaded. Returns an error reply, or null if <see cref="End"/> can follow.
     /// </summary>
-    public string? Complete(long number) => Find(number) is not { } copy ? NotOn
+    public string? Complete(long id) => Find(id) is not { } copy ? NotInProgress
         : copy.Complete() is { } refusal ? $"ERR {refusal}" : null;
 
     /// <summary>Switches to the restored keys, users, functions and scripts. Returns an error reply, or null.</summary>
-    public string? End(long number)
+    public string? End(long id)
     {
-        if (Find(number) is not { } copy)
-            return number == _ended && !IsOn ? null : NotOn; // END is idempotent
+        if (Find(id) is not { } copy)
+            return id == _completedId && !IsOn ? null : NotInProgress; // END is idempotent
 
         string? refusal = context.Replacement.Adopt(copy);
         if (refusal is null)
@@ -96,7 +96,7 @@ internal sealed class Restoring(CommandContext context)
                 part.RestoreBackup(copy.Extras);
 
             context.Common?.OnBackupRestored();
-            _ended = number;
+            _completedId = id;
         }
 
         Close(isRestored: refusal is null);
@@ -104,7 +104,7 @@ internal sealed class Restoring(CommandContext context)
     }
 
     /// <summary>Cancels the restore, and keeps the current data.</summary>
-    public void GiveUp() => Close(isRestored: false);
+    public void Abort() => Close(isRestored: false);
 
     private void Close(bool isRestored)
     {
@@ -117,5 +117,5 @@ internal sealed class Restoring(CommandContext context)
         Volatile.Write(ref _copy, null);
     }
 
-    private IncomingCopy? Find(long number) => IsOn && number == _number ? _copy : null;
+    private IncomingCopy? Find(long id) => IsOn && id == _id ? _copy : null;
 }
