@@ -24,11 +24,11 @@ internal static class PeerCommands
     public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
     {
         CommandContext context = client.Services.Context;
+        bool hasPosition = context.Version >= GroupVersion.OrderedMetadata;
         if (context.Version < GroupVersion.ShardAgreement || context.Shards.Table is null)
             answer.Error(ShardState.AloneError);
         else
-            answer.BulkString(GroupDigest.Write(context.Shards, context.Version >= GroupVersion.OrderedMetadata)
-                .ToBase64());
+            answer.BulkString(GroupDigest.Write(context.Shards, hasPosition).ToBase64());
     });
 
     /// <summary>ITEMS: the group's users, libraries and scripts, for the coordinator that it joins.</summary>
