@@ -161,6 +161,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             return false;
 
         snapshots.Begin(peer);
+        peer.Snapshot!.IsForced = true;
         return true;
     }
 
@@ -370,7 +371,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         Check.That(match <= state.Log.Last.Index, "the match index is within the leader's log");
         peer.Acknowledge(match, match >= state.Log.Base.Index
             ? new EntryId(state.Log.TermAt(match), match) : EntryId.None, round);
-        if (peer.State == PeerState.Probe || (peer.State == PeerState.Snapshot && peer.Match >= state.Log.Base.Index))
+        if (peer.State == PeerState.Probe || (peer.Snapshot is { IsForced: false } && peer.Match >= state.Log.Base.Index))
             peer.BecomeReplicate();
     }
 

@@ -59,6 +59,9 @@ public sealed class MemoryLog : IRaftLog
     /// <inheritdoc/>
     public void CompactThrough(EntryId through)
     {
+        if (through == Base)
+            return;
+
         int discarded = SlotOf(through.Index) - _first + 1;
         Array.Clear(_entries, _first, discarded);
         _first += discarded;

@@ -495,6 +495,7 @@ public sealed class RaftServer
     public void RecoverAlone()
     {
         EnterWith(() => _membership.RecoverAlone());
+        _state.NeedsSnapshot = false; // no other state is left
         _election.Campaign(isTransfer: false, "forced recovery as the only member");
         FinishInput();
     }
@@ -591,6 +592,27 @@ public sealed class RaftServer
     {
         Enter();
         _state.Leadership?.Demoted.Remove(nodeId);
+        FinishInput();
+    }
+
+    /// <summary>Whether <see cref="RequireSnapshot"/> was called, and no snapshot has been installed since.</summary>
+    public bool NeedsSnapshot => _state.NeedsSnapshot;
+
+    /// <summary>
+    /// Reports that the state machine's state is wrong. This server steps down, and neither campaigns nor applies
+    /// entries until it has installed a snapshot that holds all that it has applied. It still votes and stores entries.
+    /// The host must have the leader call <see cref="SendSnapshot"/>.
+    /// </summary>
+    /// <param name="reason">A short description of the cause, for logging.</param>
+    public void RequireSnapshot(string reason)
+    {
+        Enter();
+        _state.NeedsSnapshot = true;
+        if (_state.Role == RaftRole.Leader && _transfer.MostUpToDate() is { } successor)
+            _finalizer.StepDownFor(successor, reason);
+        else if (_state.Role != RaftRole.Follower)
+            _state.BecomeFollower(_state.Term, 0, reason);
+
         FinishInput();
     }
 

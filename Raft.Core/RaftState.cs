@@ -82,6 +82,9 @@ internal sealed class RaftState
     /// <summary>The received snapshot that the host is installing. No entries are applied meanwhile.</summary>
     public RaftSnapshot? Installing { get; set; }
 
+    /// <summary>Whether the state machine is faulty. No entries are applied until a snapshot has replaced it.</summary>
+    public bool NeedsSnapshot { get; set; }
+
     public ConfigurationHistory Configurations { get; private set; } = null!;
 
     public ClusterConfiguration Configuration => Configurations.Latest;
@@ -134,6 +137,7 @@ internal sealed class RaftState
         && !IsWitness
         && Now >= StalledUntil
         && LostEntry == EntryId.None
+        && !NeedsSnapshot
         && Installing is null;
 
     /// <summary>
@@ -326,11 +330,15 @@ internal sealed class RaftState
     public bool Holds(EntryId id) =>
         id.Index >= Log.Base.Index && id.Index <= Log.Last.Index && Log.TermAt(id.Index) == id.Term;
 
+    /// <summary>Whether a snapshot up to an entry replaces a faulty state without undoing an entry.</summary>
+    public bool IsRepairedBy(EntryId last) => NeedsSnapshot && last.Index >= Delivered;
+
     /// <summary>Replaces the log up to the last entry of a snapshot that the host has installed.</summary>
     public void Install(RaftSnapshot snapshot)
     {
         EntryId last = snapshot.Id.Last;
-        Check.That(Delivered < last.Index, "an installed snapshot is ahead of the state machine");
+        Check.That(Delivered < last.Index || IsRepairedBy(last), "an installed snapshot is ahead of the state machine");
+        NeedsSnapshot = false;
         bool isHeld = Holds(last);
         if (isHeld)
         {

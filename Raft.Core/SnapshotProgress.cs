@@ -10,6 +10,9 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
 
     public SnapshotId Id => Snapshot.Id;
 
+    /// <summary>Whether the host asked for the transfer, so that it continues although the log would suffice.</summary>
+    public bool IsForced { get; set; }
+
     /// <summary>The snapshot's configuration, encoded for the requests.</summary>
     public byte[] Configuration { get; } = snapshot.Configuration.Encode();
 

@@ -20,7 +20,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
         append.RecordRound(request.Round);
         state.QuietFor = TimeSpan.Zero;
         SnapshotId snapshot = request.Snapshot;
-        if (snapshot.Last.Index <= state.Committed)
+        if (snapshot.Last.Index <= state.Committed && !state.IsRepairedBy(snapshot.Last))
         {
             // The log already has everything that the snapshot covers. Report it as installed once that is durable.
             Reply(from, snapshot, snapshot.Size, isInstalled: state.Synced >= snapshot.Last.Index);

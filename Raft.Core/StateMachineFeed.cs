@@ -19,7 +19,7 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     public void DeliverCommitted()
     {
         while (state.Delivered < state.Committed && _unappliedBytes < state.Options.MaxUnappliedBytes
-            && state.Installing is null)
+            && state.Installing is null && !state.NeedsSnapshot)
         {
             int count = (int)Math.Min(state.Committed - state.Delivered, BatchEntries);
             DeliverCommitted(state.Log.Slice(state.Delivered + 1, count, BatchBytes).Span);

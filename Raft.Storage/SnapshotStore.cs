@@ -93,6 +93,16 @@ public sealed class SnapshotStore : IDisposable
     /// <summary>What the file should contain; null while that is unknown. Readable from any thread.</summary>
     internal SnapshotChecksum? Checksum => _checksum;
 
+    /// <summary>
+    /// Whether the snapshot being taken holds a diverged state. It must not replace the received one, which may end at
+    /// the same entry. Settable from any thread.
+    /// </summary>
+    internal bool IsTakenObsolete
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Bytes of chunks stored since the store was opened. Readable from any thread.</summary>
     public long ReceivedBytes => Volatile.Read(ref _receivedBytes);
 
@@ -312,7 +322,7 @@ public sealed class SnapshotStore : IDisposable
             if (_isClosed)
                 throw new IOException("the node has stopped");
 
-            if (id.Last.Index < Id.Last.Index)
+            if (id.Last.Index < Id.Last.Index || (IsTakenObsolete && temporary == Path + TakenSuffix))
                 return false;
 
             _directory.EnsurePresent();

@@ -118,7 +118,7 @@ internal sealed class Node : INode
         .. PubSubCommands.Rows, .. ServerCommands.Rows, .. SaveCommands.Rows, .. ConfigCommands.Rows,
         .. SlowLogCommands.Rows, .. LatencyCommands.Rows, .. HotKeysCommands.Rows,
         .. MemoryCommands.Rows, .. AclCommands.Rows, .. CommandCommands.Rows, .. ClusterCommands.Rows,
-        .. RaftCommands.Rows, .. BootstrapCommand.Rows, .. HealthCommand.Rows,
+        .. RaftCommands.Rows, .. BootstrapCommand.Rows, .. HealthCommand.Rows, .. CompareCommand.Rows,
         .. MemberCommands.Rows, .. NodeShutdownCommand.Rows, .. AccessCommand.Rows,
         .. RaftConfigCommand.Rows, .. RefusedCommands.Rows,
         .. TransactionControl.Rows, .. WaitCommands.Rows,

@@ -41,6 +41,7 @@ public sealed class HostContractTests
         ["RemoveMember"] = s => s.RemoveMember(3, out _),
         ["DemoteMember"] = s => s.DemoteMember(3, out _),
         ["AllowPromotion"] = s => s.AllowPromotion(3),
+        ["RequireSnapshot"] = s => s.RequireSnapshot("wrong"),
         ["SendSnapshot"] = s => s.SendSnapshot(3),
         ["TransferLeadership"] = s => s.TransferLeadership(3),
         ["Campaign"] = s => s.Campaign(),

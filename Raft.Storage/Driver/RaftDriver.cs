@@ -83,6 +83,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public ReplicaCounters Counters { get; } = new();
 
+    /// <summary>Set by the replica before the start.</summary>
+    public StateDigests? Digests { get; set; }
+
     /// <summary>The number of waiters for entries that this member has appended. Any thread.</summary>
     public int PendingCount => _pending.Count;
 
@@ -296,6 +299,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             _host.OnCommitted(entry, id, waiter);
         else
             _host.OnCommitted(entry with { Payload = payload }, id, waiter);
+
+        Digests?.OnDelivered(entry.Index);
     }
 
     void IRaftCallbacks.ReadReady(long readId)
@@ -405,6 +410,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             case PeerFrame.ProposalRefused:
                 Forwarding.Receive(ref reader);
                 break;
+            case >= PeerFrame.DigestRequest and <= PeerFrame.ReloadWanted:
+                Digests?.Receive(server, from, kind, ref reader);
+                break;
             case PeerFrame.HeldRequest:
                 _durability.Answer(server, Steps.Log!, from);
                 break;
@@ -439,7 +447,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwarded.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
         LogCursors cursors = server.Cursors;
-        _holdsBack = cursors.Applied < cursors.Committed;
+        _holdsBack = cursors.Applied < cursors.Committed && !server.NeedsSnapshot;
         _commitNotifier.OnStep(server, cursors.Committed);
         _host.OnStepCompleted(server);
         _logTrace.OnStep(Steps.Log!);

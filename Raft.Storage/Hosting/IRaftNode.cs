@@ -67,4 +67,8 @@ public interface IRaftNode<TResult>
 
     /// <inheritdoc cref="RaftNode{TResult}.BackupAsync(Stream, CancellationToken)"/>
     Task BackupAsync(Stream destination, CancellationToken cancellationToken = default);
+
+    /// <inheritdoc cref="RaftNode{TResult}.CompareStatesAsync"/>
+    Task<StateComparison> CompareStatesAsync(CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException();
 }

@@ -40,6 +40,9 @@ public sealed class RaftHostOptions
     /// <inheritdoc cref="RaftNodeOptions.AllowDowngrade"/>
     public bool AllowDowngrade { get; set; }
 
+    /// <inheritdoc cref="RaftNodeOptions.DigestInterval"/>
+    public TimeSpan? DigestInterval { get; set; }
+
     /// <summary>The IP address and port to listen on. Default: derived from <see cref="Address"/>.</summary>
     public string? Listen { get; set; }
 
@@ -112,6 +115,7 @@ public sealed class RaftHostOptions
         {
             Timeout = Time(Timeout, nameof(Timeout)) ?? node.Timeout,
             ScrubInterval = ScrubInterval ?? node.ScrubInterval,
+            DigestInterval = DigestInterval ?? node.DigestInterval,
             Raft = node.Raft with
             {
                 ElectionTimeout = Time(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,

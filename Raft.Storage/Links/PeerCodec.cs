@@ -5,8 +5,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// The kinds of frame between nodes. The values are part of the wire format: 1 to 9 are Raft's messages, 10 to 12
-/// belong to the server's proxy, 13 to 16 to forwarding and progress, and those from 32 to
-/// <see cref="RaftNode{TResult}"/>.
+/// belong to the server's proxy, 13 to 16 to forwarding and progress, 20 to 24 to <see cref="StateDigests"/>, and those
+/// from 32 to <see cref="RaftNode{TResult}"/>.
 /// </summary>
 internal enum PeerFrame : byte
 {
@@ -23,6 +23,11 @@ internal enum PeerFrame : byte
     ProposalRefused = 14,
     HeldRequest = 15,
     HeldReply = 16,
+    DigestRequest = 20,
+    DigestReply = 21,
+    DigestVerdict = 22,
+    DigestWanted = 23,
+    ReloadWanted = 24,
     Greeting = 32,
     Welcome = 33,
     Question = 34,

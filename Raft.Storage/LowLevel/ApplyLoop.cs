@@ -63,6 +63,12 @@ public abstract class ApplyLoop : IDisposable
     /// </summary>
     public bool IsInstallingSnapshot { get; internal set; }
 
+    /// <summary>
+    /// Whether the state differs from the majority's (<see cref="StateDigests"/>), so that no read may see it. Readable
+    /// only on the loop.
+    /// </summary>
+    public bool IsDiverged { get; internal set; }
+
     /// <summary>Whether the loop has failed or is disposed.</summary>
     internal bool HasStopped => _stopped.Task.IsCompleted;
 

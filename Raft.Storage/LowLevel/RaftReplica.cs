@@ -82,6 +82,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Finds and repairs damage in the files.</summary>
     public DiskScrubber Scrubber { get; }
 
+    /// <summary>Compares the states of the members, and repairs this one.</summary>
+    public abstract StateDigests Digests { get; }
+
     /// <summary>Tells whether the disks have space for more entries.</summary>
     public DiskBudget Disk { get; }
 
@@ -171,7 +174,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         lock (Steps.Lock)
         {
             if (!_isStopped)
+            {
                 StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
+                Digests.Start(Steps.Server!);
+            }
         }
     }
 
@@ -238,6 +244,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         {
             _isStopped = true;
             StopDriver();
+            Digests.Stop();
         }
 
         _clock?.Dispose();
@@ -248,6 +255,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         Stop();
         Snapshots.JoinInstaller(_stopTimeout);
+        Digests.JoinPreserver(_stopTimeout);
         Loop.Dispose();
         Files?.Close();
     }

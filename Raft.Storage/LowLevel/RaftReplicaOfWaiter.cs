@@ -65,10 +65,14 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
             this, links, new StatusExchange(Clocks, Disk, Rotation), _packer, options.ProposalHeader,
             options.TimeProvider, options.Tracing, options.Logger));
         _steps = Driver.Steps;
+        Driver.Digests = Digests = new StateDigests(this, links, options);
     }
 
     /// <inheritdoc/>
     public override RaftChange State => Driver.State;
+
+    /// <inheritdoc/>
+    public override StateDigests Digests { get; }
 
     /// <inheritdoc/>
     public override bool ReachesLeader => Driver.Forwarding.ReachesLeader;

@@ -162,6 +162,11 @@ public sealed class ReplicaFiles : IDisposable
         return new RaftRestart(Identity.StoreId, Identity.Term, Identity.VotedFor, snapshot);
     }
 
+    /// <summary>The names of the metadata file, the snapshot and the log's segments.</summary>
+    internal IEnumerable<string> DataFileNames() => _directory.Disk.List(Path).Where(name =>
+        name == MetadataFile.FileName || name == System.IO.Path.GetFileName(Snapshots.Path)
+        || name.StartsWith(_logName, StringComparison.Ordinal));
+
     /// <summary>Closes the files. The directory stays locked.</summary>
     public void Close()
     {

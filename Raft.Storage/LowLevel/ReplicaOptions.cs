@@ -17,6 +17,9 @@ public sealed record ReplicaOptions
     /// </summary>
     public bool PoolsPayloads { get; init; }
 
+    /// <summary>Computes the digests that the members compare. Without it, this member is not compared.</summary>
+    public IDigestSource? DigestSource { get; init; }
+
     /// <summary>Adjusts the settings of the log when it is opened.</summary>
     public Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
 

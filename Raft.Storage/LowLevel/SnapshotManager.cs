@@ -236,6 +236,7 @@ public sealed class SnapshotManager
         }
 
         InProgress = last;
+        Store.IsTakenObsolete = false;
         _logSizeBefore = _replica.Files!.Log!.FileSize;
         _capturedTime = _loop.ClusterTime;
         SnapshotCapture capture = _format.Capture(last, _loop.ClusterTime, members);
@@ -295,6 +296,9 @@ public sealed class SnapshotManager
             {
                 _replica.Step(server =>
                 {
+                    if (Store.IsTakenObsolete)
+                        return;
+
                     _replica.Files!.Log!.SnapshotTime = _capturedTime;
                     _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index));
                 });
@@ -342,6 +346,7 @@ public sealed class SnapshotManager
     {
         SnapshotId id = snapshot.Id;
         _loop.IsInstallingSnapshot = true;
+        Store.IsTakenObsolete = _replica.Digests.IsDiverged;
         _format.OnInstallStarted();
         if (id.Size == 0)
             EndInstall(id, StoreMetadata(snapshot));

@@ -44,6 +44,21 @@ public interface IStateMachine<TResult>
     /// </summary>
     Action<Stream>? Capture() => null;
 
+    /// <summary>
+    /// Returns a function that writes bytes which identify the current state; the nodes compare their hashes. It runs
+    /// on another thread, like that of <see cref="Capture"/>. Equal states must give equal bytes, also after
+    /// <see cref="Restore"/> and in another process, so sort what has no order. The default is null: no comparison.
+    /// </summary>
+    Action<Stream>? CaptureDigest() => null;
+
+    /// <summary>
+    /// Only nodes with the same number are compared. Default: it identifies the build of this type's assembly, so that
+    /// a rolling upgrade raises no alarm.
+    /// </summary>
+    long DigestVersion => BuildOf(GetType());
+
+    internal static long BuildOf(Type type) => BitConverter.ToInt64(type.Module.ModuleVersionId.ToByteArray());
+
     /// <summary>Writes the whole state. No entry is applied meanwhile.</summary>
     /// <param name="snapshot">A write-only stream.</param>
     void Save(Stream snapshot);

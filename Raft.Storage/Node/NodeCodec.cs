@@ -72,6 +72,9 @@ internal static class NodeCodec
     /// <summary>Release 0.3.0: escaped payloads, cluster names, and the required protocol version.</summary>
     public const int EscapesVersion = 3;
 
+    /// <summary>Release 0.3.0: the frames of <see cref="StateDigests"/>.</summary>
+    public const int DigestsVersion = 3;
+
     /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
     public const int RolesVersion = 3;
 

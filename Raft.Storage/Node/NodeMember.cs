@@ -29,9 +29,10 @@ internal sealed class NodeMember
     /// <param name="loop">Runs its state machine.</param>
     /// <param name="snapshots">Writes and reads its snapshots.</param>
     /// <param name="logger">For the operator.</param>
+    /// <param name="digests">Computes the digests of its state.</param>
     public NodeMember(
         RaftNodeOptions options, Func<INodeHost, RaftTracing, INodeNetwork> connect, ApplyLoop<StateMachineWork> loop,
-        ISnapshotFormat snapshots, ILogger logger)
+        ISnapshotFormat snapshots, ILogger logger, IDigestSource? digests = null)
     {
         _options = options;
         _logger = logger;
@@ -43,6 +44,7 @@ internal sealed class NodeMember
         {
             ProposalHeader = new ProposalHeader(NameMark),
             ConfigureLog = options.ConfigureLog,
+            DigestSource = digests,
             TimeProvider = options.TimeProvider,
             Random = options.Random,
             Logger = logger,
@@ -145,6 +147,7 @@ internal sealed class NodeMember
     /// <param name="request">Gets the answer.</param>
     public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
         TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
+        : server.NeedsSnapshot ? ProposeResult.NotLeader // it could not learn the result, so the request waits
         : _protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload) ? Take(server, payload, request)
         : ProposeResult.NotLeader;
 

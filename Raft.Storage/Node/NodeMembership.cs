@@ -38,7 +38,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     public MembershipPhase Phase
     {
         get => !_member.Replica.IsStarted || _member.IsGathering ? MembershipPhase.Joining
-            : _member.Replica.Loop.IsInstallingSnapshot ? MembershipPhase.Loading
+            : _member.Replica.Loop.IsInstallingSnapshot || _member.Replica.Digests.IsDiverged ? MembershipPhase.Loading
             : MembershipPhase.Member;
         set => _ = value;
     }

@@ -61,6 +61,10 @@ internal sealed class NodeMeter : IDisposable
         return new Call(_calls, kind, activity);
     }
 
+    public void Observe(StateDigests digests) => _meter.CreateObservableGauge(
+        "raft.state.differs", () => digests.NeedsAttention ? 1 : 0,
+        description: "1 while states differ without a majority, and for an hour after this node's has differed.");
+
     public void Synced(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds);
 
     public void Dispose() => _meter.Dispose();

@@ -101,9 +101,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _stateMachine = options.Role == MemberRole.Witness ? new WitnessStateMachine<TResult>() : stateMachine;
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
         _loop = new StateMachineLoop<TResult>(_stateMachine, _watchers, options, _logger);
+        StateMachineDigests<TResult> digests = new(
+            _stateMachine, () => _loop.Snapshots.Obstacle, () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,
+            options, _logger);
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
-            _loop.Snapshots, _logger);
+            _loop.Snapshots, _logger, digests);
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
         _membership = new NodeMembership(
@@ -113,6 +116,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Replica.StartClock();
         _meter = new NodeMeter(
             options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0, _member.Replica.Scrubber);
+        _meter.Observe(_member.Replica.Digests);
         _ending = OnStoppedAsync();
         (stateMachine as INodeBound<TResult>)?.Bind(this);
     }
@@ -145,6 +149,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public RaftStatus? Status => _member.Look<RaftStatus?>(server => server.Status(), null);
 
     internal NodeMember Member => _member;
+
+    internal bool WasAbandoned => _loop.IsAbandoned;
+
+    internal bool HasState => _options.Role != MemberRole.Witness;
 
     internal TimeProvider TimeProvider => _options.TimeProvider;
 
@@ -399,6 +407,18 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                     .ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>
+    /// Compares the digests of all nodes' states at one entry now (<see cref="IStateMachine{TResult}.CaptureDigest"/>).
+    /// A node that differs from the majority stops serving until it has reloaded its state from the leader.
+    /// </summary>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>Inconclusive without a leader, without digests, or while a member runs an older release.</returns>
+    public async Task<StateComparison> CompareStatesAsync(CancellationToken cancellationToken = default)
+    {
+        EnsureHasState();
+        return await _member.Replica.Digests.CompareAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -659,7 +679,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     /// <summary>The most likely reason why a call got no answer.</summary>
     private string Diagnosis() =>
-        _membership.Cluster.Obstacle is { } obstacle ? $"This node is not ready: {obstacle}."
+        _member.Replica.Digests.IsDiverged ? "This node's state differs from the majority's, and is being reloaded."
+        : _membership.Cluster.Obstacle is { } obstacle ? $"This node is not ready: {obstacle}."
         : _loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
         : $"Is a majority of the members up, and reachable from {_options.Address}?";
 }

@@ -69,6 +69,12 @@ public sealed record RaftNodeOptions
     public bool AllowDowngrade { get; init; }
 
     /// <summary>
+    /// The least time between comparisons of the nodes' states (<see cref="IStateMachine{TResult}.CaptureDigest"/>).
+    /// It is longer if a digest is expensive. Zero disables periodic comparisons. Default: 10 seconds.
+    /// </summary>
+    public TimeSpan DigestInterval { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
     /// The endpoint to listen on. Default: the port of <see cref="Address"/>, on the network address that its host
     /// resolves to; on all addresses if the host is this machine's name and resolves to a loopback address, as on
     /// Debian.
@@ -170,6 +176,9 @@ public sealed record RaftNodeOptions
     /// <summary>Whether the node runs only to warm up the JIT compiler: see <see cref="Rehearsal{TResult}"/>.</summary>
     internal bool IsRehearsal { get; init; }
 
+    /// <summary>Is shown each entry before the state machine applies it.</summary>
+    internal Action<LogEntry>? EntryObserver { get; init; }
+
     /// <summary>The protocol version that the node offers; a test may set that of an earlier release.</summary>
     internal int Version
     {
@@ -209,6 +218,7 @@ public sealed record RaftNodeOptions
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Timeout, MaxTimeout, nameof(Timeout));
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(SnapshotInterval, nameof(SnapshotInterval));
         ArgumentOutOfRangeException.ThrowIfLessThan(ScrubInterval, TimeSpan.Zero, nameof(ScrubInterval));
+        ArgumentOutOfRangeException.ThrowIfLessThan(DigestInterval, TimeSpan.Zero, nameof(DigestInterval));
         ArgumentNullException.ThrowIfNull(SkippedEntries);
         ArgumentNullException.ThrowIfNull(Raft);
         ValidateRaft(Raft);

@@ -24,6 +24,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     private readonly HashSet<long> _passedOver;
     private readonly ILogger _logger;
     private readonly TimeSpan _stopTimeout;
+    private readonly Action<LogEntry>? _observer;
     private volatile bool _isStopped;
     private volatile bool _isAbandoned;
 
@@ -37,11 +38,15 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _passedOver = [.. options.SkippedEntries];
         _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
         _logger = logger;
+        _observer = options.EntryObserver;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);
         _durable = machine is IDurableStateMachine<TResult> durable ? new(durable, options) : null;
         Snapshots = new StateMachineSnapshots<TResult>(
             machine, _durable, _results, watchers, Watchdog, () => Replica, options);
     }
+
+    /// <summary>Whether the node has stopped while the state machine was still running.</summary>
+    public bool IsAbandoned => _isAbandoned;
 
     public StateMachineWatchdog Watchdog { get; }
 
@@ -72,6 +77,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         {
             _durable?.Commit(LastApplied);
             action();
+        }
+        else if (work.Entry.Index == 0 && IsDiverged)
+        {
+            work.Request!.Lose();
         }
         else if (work.Entry.Index == 0)
         {
@@ -187,6 +196,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
 
         LogEntry proper = entry with { Payload = payload };
+        _observer?.Invoke(proper);
         try
         {
             result = _machine.Apply(proper);

@@ -102,7 +102,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         StreamPart own = new(state, state.Position, state.Length - state.Position);
         if (durable is null)
             machine.Restore(own);
-        else if (durable.CheckpointIndex < snapshot.Id.Last.Index)
+        else if (durable.CheckpointIndex < snapshot.Id.Last.Index || replica().Digests.IsDiverged)
             durable.Restore(own, snapshot.Id.Last);
 
         return snapshot;

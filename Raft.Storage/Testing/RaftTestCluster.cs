@@ -50,6 +50,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     private readonly MemoryDisk[] _disks;
     private readonly RaftNodeOptions[] _options;
     private readonly RaftNode<TResult>?[] _nodes;
+    private readonly IStateMachine<TResult>[] _machines;
+    private readonly DeterminismCheck<TResult> _check;
     private readonly Func<int, IStateMachine<TResult>> _stateMachine;
     private readonly Func<RaftNodeOptions, RaftNodeOptions> _settings;
 
@@ -59,6 +61,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         _disks = [.. Enumerable.Range(0, nodes).Select(_ => new MemoryDisk())];
         _options = new RaftNodeOptions[nodes];
         _nodes = new RaftNode<TResult>?[nodes];
+        _machines = new IStateMachine<TResult>[nodes];
+        _check = new DeterminismCheck<TResult>(stateMachine);
         _stateMachine = stateMachine;
         _settings = settings ?? (static options => options);
     }
@@ -91,6 +95,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             Disk = _disks[node],
         };
         options = _settings(options);
+        IStateMachine<TResult> machine = _machines[node] = _stateMachine(node);
         options = options with
         {
             Transport = _network.At(options.Address),
@@ -98,9 +103,10 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             Certificate = null,
             CertificateChain = null,
             Authorities = null,
+            EntryObserver = _check.Observe(machine, options),
         };
         _options[node] = options;
-        _nodes[node] = await RaftNode.StartAsync(options, _stateMachine(node)).ConfigureAwait(false);
+        _nodes[node] = await RaftNode.StartAsync(options, machine).ConfigureAwait(false);
     }
 
     /// <summary>Stops a node. It keeps its data for a restart.</summary>
@@ -108,7 +114,10 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     public async Task StopAsync(int node)
     {
         if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
+        {
             await running.DisposeAsync().ConfigureAwait(false);
+            _check.Add(node, running, _machines[node]);
+        }
     }
 
     /// <summary>Partitions a node from all others.</summary>
@@ -143,11 +152,17 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         throw new TimeoutException("No leader was elected within a minute. Is a majority running and connected?");
     }
 
-    /// <summary>Stops all nodes.</summary>
+    /// <summary>
+    /// Stops all nodes. If the state machine has a digest and <see cref="RaftNodeOptions.DigestInterval"/> is not zero,
+    /// it then replays the log and restores a snapshot in two new instances, and compares the states.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">Apply is not deterministic, or Restore loses state.</exception>
     public async ValueTask DisposeAsync()
     {
         for (int node = 0; node < Count; node++)
             await StopAsync(node).ConfigureAwait(false);
+
+        _check.Verify(isEnabled: Array.TrueForAll(_options, options => options?.DigestInterval > TimeSpan.Zero));
     }
 
     /// <summary>

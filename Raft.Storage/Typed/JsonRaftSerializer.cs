@@ -34,6 +34,9 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         _options = json;
     }
 
+    /// <summary>Whether no references are written, which would depend on the order and identity of objects.</summary>
+    public bool WritesTrees => _options.ReferenceHandler is null;
+
     public void Serialize<T>(Stream destination, T value) =>
         JsonSerializer.Serialize(destination, value, TypeInfo<T>());
 

@@ -150,6 +150,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     Action<Stream> IStateMachine<long>.Capture() => _state.Write;
 
+    Action<Stream> IStateMachine<long>.CaptureDigest() => _state.Write;
+
     void IStateMachine<long>.Save(Stream snapshot) => _state.Write(snapshot);
 
     void IStateMachine<long>.Restore(Stream snapshot) => Publish(DictionaryState.Read(snapshot));

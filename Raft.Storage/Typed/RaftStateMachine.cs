@@ -21,6 +21,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private const byte TickKind = 2;
     private const byte SnapshotFormat = 1;
 
+    // A mutable state is serialized while the node answers nothing. This many bytes take a few milliseconds.
+    private const int MaxMutableDigestBytes = 1024 * 1024;
+
     private readonly IRaftSerializer _serializer;
     private readonly ReplicatedTimers _timers = new();
     private volatile RaftNode<TResult>? _node;
@@ -63,6 +66,14 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// Snapshots are then written in the background. Otherwise the node answers nothing while it writes one.
     /// </summary>
     protected virtual bool IsStateImmutable => false;
+
+    /// <summary>
+    /// Only nodes with the same number are compared. Default: it identifies the builds of this type and of the state's.
+    /// </summary>
+    protected virtual long DigestVersion =>
+        (31 * IStateMachine<TResult>.BuildOf(GetType())) + IStateMachine<TResult>.BuildOf(typeof(TState));
+
+    long IStateMachine<TResult>.DigestVersion => DigestVersion;
 
     private RaftNode<TResult> Node => _node ?? throw INodeBound<TResult>.Unbound(this);
 
@@ -119,6 +130,35 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual bool IsRefusal(Exception exception) => IStateMachine<TResult>.IsParserException(exception);
 
     /// <summary>
+    /// See <see cref="IStateMachine{TResult}.CaptureDigest"/>. The default hashes the state's JSON, ignoring the order
+    /// in collections. It is null for another serializer, for a reference handler, and for a mutable state of more
+    /// than 1 MiB.
+    /// </summary>
+    protected virtual Action<Stream>? CaptureDigest()
+    {
+        if (_serializer is not JsonRaftSerializer { WritesTrees: true })
+            return null;
+
+        TState state = State;
+        if (IsStateImmutable)
+            return digest => JsonDigest.Write(_serializer.ToBytes(state), digest);
+
+        byte[] json = GC.AllocateUninitializedArray<byte>(MaxMutableDigestBytes);
+        using MemoryStream bounded = new(json);
+        try
+        {
+            _serializer.Serialize(bounded, state);
+        }
+        catch (NotSupportedException)
+        {
+            return null; // the stream cannot grow
+        }
+
+        int length = (int)bounded.Position;
+        return digest => JsonDigest.Write(json.AsSpan(0, length), digest);
+    }
+
+    /// <summary>
     /// Schedules a command, from within <see cref="Apply"/>. It is applied once, as an entry of its own, when the delay
     /// has passed and the cluster has a leader. Timers survive snapshots, restarts and changes of leader.
     /// </summary>
@@ -169,6 +209,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     bool IStateMachine<TResult>.IsRefusal(Exception exception) => exception == _ownRefusal || IsRefusal(exception);
 
     Action<Stream>? IStateMachine<TResult>.Capture() => IsStateImmutable ? CaptureSnapshot() : null;
+
+    Action<Stream>? IStateMachine<TResult>.CaptureDigest() =>
+        CaptureDigest() is { } writeState ? _timers.Capture() + writeState : null;
 
     void IStateMachine<TResult>.Save(Stream snapshot) => CaptureSnapshot()(snapshot);
 

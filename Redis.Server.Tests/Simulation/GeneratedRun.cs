@@ -59,6 +59,7 @@ internal sealed class GeneratedRun : IDisposable
             Options = $"--raft.proxy-response-timeout {ResponseTimeout.TotalMilliseconds:0} --proto-max-bulk-len 1mb "
                 + "--raft.connection-timeout 600 --raft.response-timeout 400 --raft.reconnect-interval 30 "
                 + $"--raft.scrub-interval {(seed % 2 == 0 ? 100 : 2000)} "
+                + "--raft.digest-interval 20 "
                 + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
                 + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
                 + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "
@@ -200,6 +201,10 @@ internal sealed class GeneratedRun : IDisposable
     private void Observe(SimulatedNode node)
     {
         RaftHost host = node.Server.Host;
+        StateDigests digests = host.Replica.Digests;
+        if (digests.DivergedAt is not null || digests.Latest?.Differing.Count > 0)
+            throw new SimulationException("digests", $"node {node.Id} sees states differ: {digests.Latest}");
+
         if (host.Consensus.Read(static (server, _) => server.Cursors.Committed, 0L) is long committed
             && committed > _history.Log.Count)
         {

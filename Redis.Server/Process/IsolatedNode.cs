@@ -25,7 +25,7 @@ internal sealed class IsolatedNode : IIsolatedNode
     public async Task OpenAsync()
     {
         _host.Open();
-        while (_host.Admission.State == NodeState.Loading && !_host.Ended.IsCompleted)
+        while (_host.Admission is { State: NodeState.Loading, HasStarted: false } && !_host.Ended.IsCompleted)
             await Task.Delay(PollInterval).ConfigureAwait(false);
 
         if (_host.Ended.IsCompleted)

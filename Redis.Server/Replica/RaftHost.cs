@@ -52,6 +52,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         {
             ProposalHeader = NamedPayload.Names,
             PoolsPayloads = true,
+            DigestSource = new ServerDigests(Application, context, options.Raft),
             ConfigureLog = log =>
                 log with { MaxCacheBytes = options.Raft.LogMaxCacheSize, Fsync = options.Raft.LogFsync },
             WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
@@ -90,6 +91,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         Replica.Scrubber.Interval = options.Raft.ScrubInterval;
         Replica.LogSynced += LogEvents.OnSynced;
         Replica.Ticked += Tick;
+        Replica.Digests.DivergedChanged += isDiverged => Admission.IsDiverged = isDiverged;
     }
 
     /// <summary>Raised at each tick of the Raft clock, on its thread.</summary>

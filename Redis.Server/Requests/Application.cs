@@ -49,7 +49,7 @@ internal sealed class Application : ApplyLoop<Work>, IApplyLoop
 
     public int BlockedClients => Blocked.Count;
 
-    public bool IsStateIncomplete => IsInstallingSnapshot || ScriptAnswers.IsStale;
+    public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
 
     /// <summary>
     /// The cluster time at which a key expires or a blocked command times out next; long.MaxValue if none does. Any

@@ -13,6 +13,11 @@ internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapsh
             extras.Add(Field, proposals.Encode());
     }
 
+    /// <summary>Left out: snapshots of release 0.2.0 hold fewer sessions, so upgraded members may differ.</summary>
+    public void SaveForDigest(RdbExtras extras)
+    {
+    }
+
     public void Restore(RdbExtras extras) => proposals.Restore(extras.Find(Field));
 }
 

@@ -85,6 +85,15 @@ groups:
           summary: "{{ $labels.instance }} has found nodes of another cluster: clients may reach either cluster"
           action: "redis-raft-server status HOST:PORT names them. Find out which cluster has the data before you remove anything."
 
+      - alert: RedisRaftStateDiffers
+        expr: raft_state_differs > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has found that the nodes' data differs"
+          action: "redis-raft-server status HOST:PORT says whether it was repaired. Check that node's memory."
+
       - alert: RedisRaftAccessDiffers
         expr: raft_access_differs > 0
         for: 1m

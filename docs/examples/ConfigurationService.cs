@@ -43,6 +43,11 @@ public static class ConfigurationService
         });
         app.MapDelete("/settings/{key}", async (string key, long? version) =>
             await settings.RemoveAsync(key, version) ? Results.NoContent() : Results.Conflict());
+        app.MapPost("/compare", async (IRaftNode<long> node) =>
+        {
+            StateComparison comparison = await node.CompareStatesAsync();
+            return comparison.Outcome == ComparisonOutcome.Equal ? Results.NoContent() : Results.Conflict(comparison);
+        });
         app.MapGet("/changes", WatchAsync);
         await app.RunAsync();
     }

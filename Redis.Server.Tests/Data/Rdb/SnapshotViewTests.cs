@@ -128,6 +128,8 @@ internal sealed class SnapshotViewTests
             executor.RunRaw(request);
         Digest expected = Digest.Of(executor.Databases);
         string[] order = Order(executor.Databases);
+        long now = executor.Databases.Now;
+        DigestView digest = new(executor.Databases, [], now);
 
         SnapshotSink sink = new();
         using SnapshotView view = SnapshotView.Begin(executor.Databases, HostFields, sink, compress: true,
@@ -135,6 +137,7 @@ internal sealed class SnapshotViewTests
         foreach (Request request in during)
         {
             view.Step(budget);
+            digest.Step(budget);
             executor.Now += 10;
             executor.RunRaw(request);
         }
@@ -147,6 +150,7 @@ internal sealed class SnapshotViewTests
         sink.WriteTo(file);
         RdbReader reader = Load(file, out Databases loaded);
         return Digest.Of(loaded).Equals(expected)
+            && DigestViewTests.Complete(digest).Equals(DigestViewTests.Complete(new DigestView(loaded, [], now)))
             && Order(loaded).SequenceEqual(order)
             && reader.Extras.Find("raft-last-index").AsSpan().SequenceEqual("42"u8)
             && CanBeChanged(loaded);

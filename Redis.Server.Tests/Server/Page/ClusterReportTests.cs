@@ -91,6 +91,7 @@ internal sealed class ClusterReportTests
         "The data of node1:6379 takes 101 % of maxmemory. Above 100 % writes are refused")]
     [TestCase("RedisRaftForeignClusters", "raft_foreign_clusters", 0, 1,
         "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
+    [TestCase("RedisRaftStateDiffers", "raft_state_differs", 0, 1, "node1:6379 has found that the nodes' data differs")]
     [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
         "node1:6379 and another node have different users or passwords for clients")]
     [TestCase("RedisRaftFileDamaged", "raft_disk_damaged_files", 0, 1,
@@ -187,6 +188,7 @@ internal sealed class ClusterReportTests
             "RedisRaftBackupOld" => Healthy with { BackupAge = value, BackupEvery = 86400 },
             "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
             "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
+            "RedisRaftStateDiffers" => Healthy with { StateDiffers = value > 0 },
             "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
             "RedisRaftFileDamaged" => Healthy with { DamagedFiles = (int)value },
             "RedisRaftDiskUnreliable" => Healthy with { DamageFound = (long)value },

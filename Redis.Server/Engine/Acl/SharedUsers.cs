@@ -127,6 +127,17 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
     /// </summary>
     public void Save(RdbExtras extras)
     {
+        SaveForDigest(extras);
+        if (Revision > 0)
+            extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
+
+        if (_lockedAt > 0)
+            extras.Add(LockedAtField, AclText.Bytes(_lockedAt.ToString(CultureInfo.InvariantCulture)));
+    }
+
+    /// <summary>Snapshots of release 0.2.0 lack the other fields, so upgraded members may differ in them.</summary>
+    public void SaveForDigest(RdbExtras extras)
+    {
         StringBuilder text = new();
         foreach ((string name, SharedUser user) in _users)
         {
@@ -137,12 +148,6 @@ internal sealed class SharedUsers(CommandTable table, Action<string> changed) : 
 
         if (text.Length > 0)
             extras.Add(Field, AclText.Bytes(text.ToString()));
-
-        if (Revision > 0)
-            extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
-
-        if (_lockedAt > 0)
-            extras.Add(LockedAtField, AclText.Bytes(_lockedAt.ToString(CultureInfo.InvariantCulture)));
     }
 
     public void Restore(RdbExtras extras)

@@ -161,6 +161,9 @@ internal static class GroupVersion
     /// <summary>Requests name their user, whose permissions are checked in log order.</summary>
     public const int OrderedRights = 4;
 
+    /// <summary>Members exchange digests of their state (<see cref="DigestView"/>).</summary>
+    public const int Digests = 4;
+
     /// <summary>The highest version that this release (0.3.0) supports.</summary>
     public const int Newest = 4;
 }

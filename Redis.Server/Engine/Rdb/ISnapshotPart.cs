@@ -19,6 +19,12 @@ internal interface ISnapshotPart
     void Save(RdbExtras extras);
 
     /// <summary>
+    /// Adds what must be byte for byte the same on all members, however they came by their state. A member that differs
+    /// is taken out of service (<see cref="DigestView"/>).
+    /// </summary>
+    void SaveForDigest(RdbExtras extras) => Save(extras);
+
+    /// <summary>
     /// Replaces the state with that of a file. If the file lacks this part's field, because an older release or Redis
     /// wrote it, the state is reset to that of a new cluster.
     /// </summary>

@@ -124,6 +124,9 @@ internal sealed class Databases
     /// </summary>
     public FrozenStrings? FrozenStrings { get; private set; }
 
+    /// <summary>The same for the digest in progress.</summary>
+    public FrozenStrings? DigestedStrings { get; set; }
+
     /// <summary>The number of clients on this node that watch keys.</summary>
     public int Watchers { get; private set; }
 

@@ -9,8 +9,13 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal struct Digest : IEquatable<Digest>
 {
+    /// <summary>What adding a key or an element costs in addition to its bytes, expressed in bytes.</summary>
+    public const int ItemCost = 64;
+
     private ulong _a;
     private ulong _b;
+
+    public readonly UInt128 Value => new(_a, _b);
 
     /// <summary>The digest of all databases: equal on equal replicas.</summary>
     public static Digest Of(Databases databases)
@@ -49,6 +54,15 @@ internal struct Digest : IEquatable<Digest>
     {
         Mix(SipHash.Hash(part));
         Mix((ulong)part.Length);
+    }
+
+    /// <summary>Adds the text of an element to the sequence, and returns its length.</summary>
+    public int Add(PackedElement element)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        ReadOnlySpan<byte> text = element.AsText(scratch);
+        Add(text);
+        return text.Length;
     }
 
     /// <summary>Adds a number to the sequence; the order of calls matters.</summary>

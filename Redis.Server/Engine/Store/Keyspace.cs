@@ -15,6 +15,7 @@ internal sealed class Keyspace
     private ExpiryHeap _expiries;
     private ExpiryTable _fieldExpiries = new();
     private SnapshotSection? _snapshot;
+    private DigestSection? _digest;
     private WatchTable? _watched;
     private long _accounted;
     private bool _isChanging;
@@ -154,6 +155,7 @@ internal sealed class Keyspace
     public Span<byte> BufferForChange(in RedisValue value, int start, int count)
     {
         _databases.FrozenStrings?.Save(value.Buffer, start, count);
+        _databases.DigestedStrings?.Save(value.Buffer, start, count);
         return value.Buffer;
     }
 
@@ -337,6 +339,7 @@ internal sealed class Keyspace
         (_expiries, other._expiries) = (other._expiries, _expiries);
         (_fieldExpiries, other._fieldExpiries) = (other._fieldExpiries, _fieldExpiries);
         (_snapshot, other._snapshot) = (other._snapshot, _snapshot);
+        (_digest, other._digest) = (other._digest, _digest);
         (SnapshotEpoch, other.SnapshotEpoch) = (other.SnapshotEpoch, SnapshotEpoch);
     }
 
@@ -511,6 +514,11 @@ internal sealed class Keyspace
     /// <summary>Ends copy-on-write for the snapshot.</summary>
     public void EndSnapshot() => _snapshot = null;
 
+    /// <summary>Starts copy-on-write for a digest, which adds each key before its first modification.</summary>
+    public DigestSection BeginDigest(DigestView view) => _digest = new DigestSection(view, Number, _keys, _expiries);
+
+    public void EndDigest() => _digest = null;
+
     /// <summary>
     /// Moves the key at index i to <paramref name="numbers"/>[i], to restore the original order after loading a
     /// snapshot.
@@ -534,6 +542,7 @@ internal sealed class Keyspace
         _watched?.Flushed();
         // A snapshot in progress keeps the old tables, which are now immutable.
         _snapshot = null;
+        _digest = null;
         _keys = new KeyTable();
         _expiries = new ExpiryHeap(_keys);
         _fieldExpiries = new ExpiryTable();
@@ -659,6 +668,7 @@ internal sealed class Keyspace
         Changes();
         if (_snapshot != null && _keys.EntryAt(entry).SnapshotEpoch != SnapshotEpoch)
             _snapshot.Save(entry);
+        _digest?.Add(entry);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -63,4 +65,10 @@ internal abstract class RedisObject
     /// two values that answer all commands alike have the same digest.
     /// </summary>
     public abstract void AddTo(ref Digest digest);
+
+    /// <summary>
+    /// Adds the contents for a <see cref="DigestView"/>, independent of encoding, and yields the bytes of each part.
+    /// The value must be frozen if entries are applied between the parts.
+    /// </summary>
+    public abstract IEnumerable<int> AddInParts(StrongBox<Digest> digest);
 }

@@ -107,6 +107,12 @@ internal sealed class RaftSection(OptionTable table)
 
     public TimeSpan ReconnectInterval => TimeSpan.FromMilliseconds(_reconnectInterval.Value);
 
+    private readonly IntegerOption _digestInterval = table.Add(new IntegerOption(
+        "raft.digest-interval", 10_000, 0, int.MaxValue, "ms", OptionFlags.Ours,
+        "Least time between two comparisons of the nodes' data; it grows with the data. 0: only on RAFT.COMPARE."));
+
+    public TimeSpan DigestInterval => TimeSpan.FromMilliseconds(_digestInterval.Value);
+
     private readonly YesNoOption _followerProxy = table.Add(new YesNoOption(
         "raft.follower-proxy", true, OptionFlags.None,
         "Every node answers all requests. no, the default with raft.sharding yes: it answers MOVED where another one has to."));

@@ -36,11 +36,12 @@ internal sealed class Admission
 
     private volatile int _state;
     private volatile bool _isInstalling;
+    private volatile bool _isDiverged;
 
     /// <summary>The current stage. Any thread.</summary>
     public NodeState State
     {
-        get => _isInstalling ? NodeState.Loading : (NodeState)_state;
+        get => _isInstalling || _isDiverged ? NodeState.Loading : (NodeState)_state;
         set => _state = (int)value;
     }
 
@@ -52,6 +53,13 @@ internal sealed class Admission
     {
         get => _isInstalling;
         set => _isInstalling = value;
+    }
+
+    /// <summary>Whether the data differs from the majority's, and has yet to be reloaded. Any thread.</summary>
+    public bool IsDiverged
+    {
+        get => _isDiverged;
+        set => _isDiverged = value;
     }
 
     /// <summary>Whether the node is up, apart from a leader's snapshot that it may be loading. Any thread.</summary>

@@ -39,6 +39,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "clock_ahead_milliseconds", -host.Clocks.Correction);
         Field(text, "exec_throttled", host.Application.HandOverCount);
         Field(text, "num_sessions", databases().Watchers);
+        CompareCommand.WriteInfo(text, host.Replica.Digests);
         rows.Write("raft_stats", text);
     }
 

@@ -95,6 +95,11 @@ internal static class AlertRules
         "redis-raft-server status HOST:PORT names them. "
             + "Find out which cluster has the data before you remove anything."));
 
+    public static AlertRule StateDiffers { get; } = Add(new("RedisRaftStateDiffers", Critical, For: "1m",
+        "raft_state_differs > 0",
+        "{{ $labels.instance }} has found that the nodes' data differs",
+        "redis-raft-server status HOST:PORT says whether it was repaired. Check that node's memory."));
+
     public static AlertRule AccessDiffers { get; } = Add(new("RedisRaftAccessDiffers", Warning, For: "1m",
         "raft_access_differs > 0",
         "{{ $labels.instance }} and another node have different users or passwords for clients",

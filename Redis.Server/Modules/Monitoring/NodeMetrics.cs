@@ -137,6 +137,9 @@ internal static class NodeMetrics
         metrics.Gauge("raft.foreign.clusters",
             "Other clusters whose nodes connect to this one or share its name in raft.bootstrap",
             () => services.Membership.ForeignClusterWarnings.Count);
+        metrics.Gauge("raft.state.differs",
+            "1 while data differs without a majority, and for an hour after this node's has differed",
+            () => services.Host.Replica.Digests.NeedsAttention ? 1 : 0);
         metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
             () => services.Access.Warning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",

@@ -212,16 +212,29 @@ internal sealed class HashValue : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (HashCursor at = Walk(long.MinValue); at.MoveNext();)
-        {
-            Digest pair = default;
-            ReadOnlySpan<byte> field = at.Field.AsText(scratch);
-            pair.Add(field);
-            pair.Add(_expiry?.TimeOf(field) ?? -1);
-            pair.Add(at.Value.AsText(scratch));
-            digest.AddUnordered(pair);
-        }
+            AddField(ref digest, new HashField(at.Field, at.Value));
+    }
+
+    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    {
+        if (_table == null)
+            AddTo(ref digest.Value); // a listpack has no access by index
+
+        for (int index = 0; index < _table?.Count; index++)
+            yield return AddField(ref digest.Value, FieldAt(index));
+    }
+
+    private int AddField(ref Digest digest, HashField field)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        Digest pair = default;
+        ReadOnlySpan<byte> name = field.Name.AsText(scratch);
+        pair.Add(name);
+        pair.Add(_expiry?.TimeOf(name) ?? -1);
+        int length = pair.Add(field.Value);
+        digest.AddUnordered(pair);
+        return name.Length + length;
     }
 
     private int Find(ReadOnlySpan<byte> field) => _pack.Find(PackedElement.Of(field), _pack.First, skip: 1);

@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -105,9 +107,14 @@ internal sealed class QuickList : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (QuickListCursor at = First; at.IsValid; at = at.Next())
-            digest.Add(at.Element.AsText(scratch));
+            digest.Add(at.Element);
+    }
+
+    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    {
+        for (QuickListCursor at = First; at.IsValid; at = at.Next())
+            yield return digest.Value.Add(at.Element);
     }
 
     public void Push(ListEnd end, ReadOnlySpan<byte> text, DataOptions options)

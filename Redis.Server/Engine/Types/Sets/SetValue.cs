@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -203,13 +205,22 @@ internal sealed class SetValue : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (int index = 0; index < Count; index++)
-        {
-            Digest member = default;
-            member.Add(this[index].AsText(scratch));
-            digest.AddUnordered(member);
-        }
+            AddMember(ref digest, index);
+    }
+
+    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    {
+        for (int index = 0; index < Count; index++)
+            yield return AddMember(ref digest.Value, index);
+    }
+
+    private int AddMember(ref Digest digest, int index)
+    {
+        Digest member = default;
+        int length = member.Add(this[index]);
+        digest.AddUnordered(member);
+        return length;
     }
 
     private bool AddInteger(long integer, DataOptions options)

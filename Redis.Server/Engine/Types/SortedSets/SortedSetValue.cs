@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>A sorted set: a listpack while it is small, and permanently a hash table with a tree after that.</summary>
@@ -170,6 +172,35 @@ internal sealed class SortedSetValue : RedisObject
             digest.Add(at.Member.AsText(scratch));
             digest.Add(at.Score);
         }
+    }
+
+    /// <summary>A frozen table has no order, so the members are summed.</summary>
+    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    {
+        if (_table == null)
+            AddPacked(ref digest.Value);
+
+        for (int index = 0; index < _table?.Count; index++)
+        {
+            yield return AddMember(
+                ref digest.Value, PackedElement.OfBytes(_table.Members.KeyAt(index)), _table.Members.ValueAt(index));
+        }
+    }
+
+    private static int AddMember(ref Digest digest, PackedElement member, double score)
+    {
+        Digest pair = default;
+        int length = pair.Add(member);
+        pair.Add(score == 0 ? 0.0 : score); // the sign of zero may depend on the encoding
+        digest.AddUnordered(pair);
+        return length;
+    }
+
+    private void AddPacked(ref Digest digest)
+    {
+        SortedSetCursor at = Count == 0 ? default : Seek(0);
+        for (int left = Count; left > 0; left--, at.MoveNext())
+            AddMember(ref digest, at.Member, at.Score);
     }
 
     private RankRange Within<TBound>(TBound start, TBound end)

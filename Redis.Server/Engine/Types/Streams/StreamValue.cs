@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Redis.Server.Engine;
 
 /// <summary>
@@ -260,18 +262,37 @@ internal sealed class StreamValue : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext();)
+        AddEntries(ref digest, StreamId.Min, int.MaxValue, out _);
+        AddMetadata(ref digest);
+    }
+
+    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    {
+        const int partLength = 256;
+        for (StreamId? next = StreamId.Min; next is { } first;)
+            yield return AddEntries(ref digest.Value, first, partLength, out next);
+
+        AddMetadata(ref digest.Value);
+    }
+
+    private int AddEntries(ref Digest digest, StreamId first, int count, out StreamId? next)
+    {
+        long bytes = 0;
+        StreamCursor at = Range(first, StreamId.Max);
+        for (; count > 0 && at.MoveNext(); count--)
         {
             Add(ref digest, at.Id);
             digest.Add(at.FieldCount);
             while (at.MoveNextField())
-            {
-                digest.Add(at.Field.AsText(scratch));
-                digest.Add(at.Value.AsText(scratch));
-            }
+                bytes += (long)digest.Add(at.Field) + digest.Add(at.Value) + Digest.ItemCost;
         }
 
+        next = count == 0 && at.Id.TryNext(out StreamId following) ? following : null;
+        return int.CreateSaturating(bytes);
+    }
+
+    private void AddMetadata(ref Digest digest)
+    {
         Add(ref digest, LastId);
         Add(ref digest, MaxDeletedId);
         digest.Add(EntriesAdded);

@@ -67,6 +67,9 @@ internal static class AlertEvaluator
         if (node.ForeignClusters > 0)
             yield return AlertRules.ForeignClusters.Fire(instance);
 
+        if (node.StateDiffers)
+            yield return AlertRules.StateDiffers.Fire(instance);
+
         if (node.AccessDiffers)
             yield return AlertRules.AccessDiffers.Fire(instance);
 

@@ -95,6 +95,9 @@ internal sealed record NodeReport
     /// <summary>Files found damaged since startup.</summary>
     public long DamageFound { get; init; }
 
+    /// <summary>Whether the data of the nodes differs, or that of this node recently did.</summary>
+    public bool StateDiffers { get; init; }
+
     /// <summary>Whether a restore is in progress or was interrupted.</summary>
     public bool IsRestoring { get; init; }
 
@@ -161,6 +164,7 @@ internal sealed record NodeReport
             AccessDiffers = services.Access.Warning.Length > 0,
             DamagedFiles = (int)(metrics.Read("raft.disk.damaged.files") ?? 0),
             DamageFound = (long)(metrics.Read("raft.disk.damage.found") ?? 0),
+            StateDiffers = services.Host.Replica.Digests.NeedsAttention,
             ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,

@@ -1,0 +1,82 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The frames of <see cref="StateDigests"/>, little-endian. A digest is a flag that says whether there is one (1 byte),
+/// its version (8), its value (16, the high half first) and its cost in ticks (8). A list of members is a count and the
+/// ids (4 each).
+/// </summary>
+internal static class DigestCodec
+{
+    private const int DigestSize = 1 + 8 + 16 + 8;
+
+    /// <summary>Writes a frame that has no fields.</summary>
+    public static void WriteEmpty(IFrameQueue? queue, PeerFrame kind) => Write(queue, kind, []);
+
+    /// <summary>The leader's term and the index.</summary>
+    public static void WriteRequest(IFrameQueue? queue, long term, long index)
+    {
+        byte[] body = new byte[8 + 8];
+        new ByteWriter(body).Put(term).Put(index).End();
+        Write(queue, PeerFrame.DigestRequest, body);
+    }
+
+    /// <summary>The index and the digest.</summary>
+    public static void WriteReply(IFrameQueue? queue, long index, ComputedDigest? digest)
+    {
+        byte[] body = new byte[8 + DigestSize];
+        Put(new ByteWriter(body).Put(index), digest).End();
+        Write(queue, PeerFrame.DigestReply, body);
+    }
+
+    /// <summary>The outcome (1 byte), the index, who agrees, who differs, the majority's digest, the cost.</summary>
+    public static void WriteVerdict(IFrameQueue? queue, DigestVerdict verdict)
+    {
+        (ComparisonOutcome outcome, long index, IReadOnlyList<int> agreeing, IReadOnlyList<int> differing) =
+            verdict.Comparison;
+        byte[] body = new byte[1 + 8 + (4 * (2 + agreeing.Count + differing.Count)) + DigestSize + 8];
+        ByteWriter writer = Put(Put(new ByteWriter(body).Put((byte)outcome).Put(index), agreeing), differing);
+        Put(writer, verdict.Majority).Put(verdict.Cost.Ticks).End();
+        Write(queue, PeerFrame.DigestVerdict, body);
+    }
+
+    public static DigestVerdict ReadVerdict(ref ByteReader reader) => new(
+        new StateComparison((ComparisonOutcome)reader.Byte(), reader.Long(), ReadIds(ref reader), ReadIds(ref reader)),
+        ReadDigest(ref reader), new TimeSpan(reader.Long()));
+
+    public static ComputedDigest? ReadDigest(ref ByteReader reader)
+    {
+        bool exists = reader.Byte() != 0;
+        ComputedDigest digest = new(
+            reader.Long(), new UInt128((ulong)reader.Long(), (ulong)reader.Long()), new TimeSpan(reader.Long()));
+        return exists ? digest : null;
+    }
+
+    private static int[] ReadIds(ref ByteReader reader)
+    {
+        int[] ids = new int[reader.Count(sizeof(int))];
+        for (int i = 0; i < ids.Length; i++)
+            ids[i] = reader.Int();
+
+        return ids;
+    }
+
+    private static ByteWriter Put(ByteWriter writer, IReadOnlyList<int> ids)
+    {
+        writer = writer.Put(ids.Count);
+        foreach (int id in ids)
+            writer = writer.Put(id);
+
+        return writer;
+    }
+
+    private static ByteWriter Put(ByteWriter writer, ComputedDigest? digest)
+    {
+        (long version, UInt128 value, TimeSpan cost) = digest.GetValueOrDefault();
+        return writer.Put((byte)(digest is null ? 0 : 1)).Put(version)
+            .Put((long)(ulong)(value >> 64)).Put((long)(ulong)value).Put(cost.Ticks);
+    }
+
+    private static void Write(IFrameQueue? queue, PeerFrame kind, byte[] body) =>
+        queue?.Append(PeerCodec.HeaderSize + body.Length, (kind, body), static (span, in frame) =>
+            new ByteWriter(span).Put(span.Length - sizeof(int)).Put((byte)frame.kind).Put(frame.body).End());
+}

@@ -1,0 +1,144 @@
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The leader's side of <see cref="StateDigests"/>: starts comparisons, decides them, and sends a snapshot to a member
+/// that has diverged. Used within a step.
+/// </summary>
+internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, IDigestSource source, IPeerLinks links)
+{
+    // The pause after a comparison is at least this multiple of its cost, so digests take 0.5 % of one core at most.
+    private const int PauseFactor = 200;
+
+    // Followers get this many election timeouts, or this multiple of the time that the leader's own digest took.
+    private const int PatienceFactor = 5;
+
+    // For each member that waits for a snapshot, the last entry that the snapshot must hold.
+    private readonly Dictionary<int, long> _reloads = [];
+    private DigestRound? _round;
+    private long _endedAt = replica.Time.Milliseconds();
+    private long _pause;
+    private long _comparedIndex;
+    private bool _isWanted;
+
+    private long Now => replica.Time.Milliseconds();
+
+    /// <summary>Starts a comparison now, or after the one in progress.</summary>
+    public void OnWanted(RaftServer server)
+    {
+        _isWanted = server.Role == RaftRole.Leader;
+        OnTick(server);
+    }
+
+    public void OnTick(RaftServer server)
+    {
+        if (server.Role != RaftRole.Leader)
+            return;
+
+        if (_round is not null && Now >= _round.Deadline)
+            Decide(server);
+        else if (_round is null && IsDue(server))
+            Begin(server);
+    }
+
+    public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest)
+    {
+        if (_round is not { } round || round.Index != index)
+            return;
+
+        round.Add(member, digest);
+        if (round.IsComplete)
+        {
+            Decide(server);
+        }
+        else if (member == server.NodeId)
+        {
+            long timeout = (long)server.Options.ElectionTimeout.TotalMilliseconds;
+            round.Deadline = Now + (PatienceFactor * Math.Max(timeout, Now - round.StartedAt));
+        }
+    }
+
+    /// <summary>Called on every member, so that a new leader keeps the pace.</summary>
+    public void OnVerdict(DigestVerdict verdict)
+    {
+        (_endedAt, _pause) = (Now, (long)(verdict.Cost.TotalMilliseconds * PauseFactor));
+
+        // A difference is checked again even if the cluster is idle, which shows when it is gone.
+        _comparedIndex = verdict.Comparison.Differing.Count == 0 ? verdict.Comparison.Index : 0;
+    }
+
+    /// <summary>Advances the reload of a diverged member, which repeats its request until it has a snapshot.</summary>
+    public void OnReloadWanted(RaftServer server, int member)
+    {
+        if (server.Role != RaftRole.Leader
+            || server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
+        {
+            return;
+        }
+
+        if (!own.AgreesWithMajority)
+        {
+            _isWanted |= _round is null && Now - _endedAt >= _pause;
+            return;
+        }
+
+        // The member stopped applying before it asked, so the leader's log covers all that it has applied.
+        _reloads.TryAdd(member, server.Cursors.Last);
+        if (replica.Snapshots.Latest.Last.Index < _reloads[member])
+        {
+            if (replica.Loop.AppliedIndex >= _reloads[member])
+                replica.Loop.Enqueue(() => _ = replica.Snapshots.TakeAsync(keepsTail: true));
+        }
+        else if (server.Status().Snapshot?.Last.Index >= _reloads[member] && server.SendSnapshot(member))
+        {
+            _reloads.Remove(member);
+            _comparedIndex = 0; // the next comparison verifies the repair
+        }
+    }
+
+    public void OnLeaderChanged()
+    {
+        (_round, _isWanted) = (null, false);
+        _reloads.Clear();
+    }
+
+    private bool IsDue(RaftServer server)
+    {
+        long interval = (long)source.Interval.TotalMilliseconds;
+        bool isPeriodic = interval > 0 && Now - _endedAt >= Math.Max(interval, _pause)
+            && server.Cursors.Last != _comparedIndex && server.Configuration.Members.Count > 1;
+        return (_isWanted || isPeriodic) && source.IsSupportedByAll && !server.Configuration.IsJoint;
+    }
+
+    /// <summary>
+    /// Chooses the last index of the log. The request precedes all later entries on each link, so no member can have
+    /// applied beyond it.
+    /// </summary>
+    private void Begin(RaftServer server)
+    {
+        int[] others = [.. server.Configuration.Members
+            .Where(member => member.Id != server.NodeId && member.Role != MemberRole.Witness)
+            .Select(member => member.Id).Where(id => links.LinkTo(id)?.Queue is not null)];
+        long index = server.Cursors.Last;
+        _isWanted = false;
+        _round = new DigestRound(index, server.Configuration, [server.NodeId, .. others], Now)
+        {
+            Deadline = Now + StateDigests.MaxRoundMilliseconds,
+        };
+        foreach (int id in others)
+            DigestCodec.WriteRequest(links.LinkTo(id)?.Queue, server.Term, index);
+
+        own.OnRequest(server, server.NodeId, index);
+    }
+
+    private void Decide(RaftServer server)
+    {
+        DigestVerdict verdict = _round!.Decide();
+        _round = null;
+        foreach (Member member in server.Configuration.Members.Where(member => member.Id != server.NodeId))
+            DigestCodec.WriteVerdict(links.LinkTo(member.Id)?.Queue, verdict);
+
+        own.OnVerdict(server, verdict);
+    }
+}

@@ -1,0 +1,31 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>The digest of a member's state.</summary>
+/// <param name="Version">Identifies the code that computed it. Only digests of equal versions are compared.</param>
+/// <param name="Value">Is equal on all members that have applied the same entries.</param>
+/// <param name="Cost">The time that was spent computing it, which determines the pause until the next one.</param>
+[Experimental(LowLevelApi.Id)]
+public readonly record struct ComputedDigest(long Version, UInt128 Value, TimeSpan Cost);
+
+/// <summary>Computes digests of a state machine for <see cref="StateDigests"/>.</summary>
+[Experimental(LowLevelApi.Id)]
+public interface IDigestSource
+{
+    /// <summary>
+    /// Whether all members run a release that compares digests (0.3.0 or later). An older one would close the
+    /// connection. Read within a step.
+    /// </summary>
+    bool IsSupportedByAll { get; }
+
+    /// <summary>The least time between two periodic comparisons; zero disables them. Read within a step.</summary>
+    TimeSpan Interval { get; }
+
+    /// <summary>
+    /// Captures the state, on the apply loop. The digest may be computed later, but must not see later entries. It must
+    /// not depend on anything local to the node, nor on whether the state was loaded from a snapshot.
+    /// </summary>
+    /// <param name="done">Call it once, on any thread but not within a step; with null if there is no digest.</param>
+    void Compute(Action<ComputedDigest?> done);
+}

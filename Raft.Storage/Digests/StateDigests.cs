@@ -1,0 +1,356 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Compares the states of the members, and repairs this member if it differs from the majority. Raft guarantees equal
+/// logs; this detects what makes states differ nevertheless, such as faulty memory or a nondeterministic state machine.
+/// </summary>
+/// <remarks>
+/// <para>
+/// The leader names a log index. Each member captures its state when it has applied exactly that entry, and replies
+/// with a digest. The leader then sends all members the digest that a majority of the voters has, if there is one, and
+/// each compares its own. Nothing is written to the log.
+/// </para>
+/// <para>
+/// A member that differs stops serving, applying and leading (<see cref="RaftServer.RequireSnapshot"/>), copies its
+/// files, and asks for a snapshot. A leader sends one only if its own digest was the majority's. The member keeps its
+/// vote and its log throughout, so it still counts towards the quorum and nothing that it has acknowledged is lost.
+/// </para>
+/// </remarks>
+[Experimental(LowLevelApi.Id)]
+public sealed class StateDigests
+{
+    /// <summary>The longest time that a comparison may take.</summary>
+    internal const long MaxRoundMilliseconds = 10 * 60 * 1000;
+
+    // How many election timeouts a call waits for a leader to begin its comparison.
+    private const int StartPatience = 10;
+
+    private readonly RaftReplica _replica;
+    private readonly IDigestSource? _source;
+    private readonly IPeerLinks _links;
+    private readonly ILogger _logger;
+    private readonly DigestCoordinator? _coordinator;
+    private readonly DivergenceFiles _files;
+    private readonly List<Call> _calls = [];
+    private volatile OwnDigest? _own;
+    private volatile bool _isDiverged;
+    private volatile bool _isPreserving;
+    private BackgroundThread? _preserver;
+    private long _awaitedIndex;
+    private long _askAgainAt;
+
+    internal StateDigests(RaftReplica replica, IPeerLinks links, ReplicaOptions options)
+    {
+        (_replica, _links, _source, _logger) = (replica, links, options.DigestSource, options.Logger);
+        _coordinator = _source is null ? null : new DigestCoordinator(replica, this, _source, links);
+        _files = new DivergenceFiles(replica);
+        replica.Housekeeping += OnTick;
+        replica.StateChanged += _ => OnLeaderChanged();
+    }
+
+    /// <summary>Raised within a step when <see cref="IsDiverged"/> has changed, with its new value.</summary>
+    public event Action<bool>? DivergedChanged;
+
+    /// <summary>Whether this member's state differs from the majority's and has not been replaced yet.</summary>
+    public bool IsDiverged => _isDiverged;
+
+    /// <summary>When this member was last found to differ, since its start; null if it never was.</summary>
+    public DateTimeOffset? DivergedAt { get; private set; }
+
+    /// <summary>The latest comparison that was not inconclusive; null before the first.</summary>
+    public StateComparison? Latest { get; private set; }
+
+    /// <summary>
+    /// Whether to raise an alert: states differ and no majority agrees, or this member's has differed within the last
+    /// hour. A repair takes seconds, and would go unnoticed otherwise.
+    /// </summary>
+    public bool NeedsAttention => _isDiverged || Latest?.Outcome == ComparisonOutcome.NoMajority
+        || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
+
+    /// <summary>Whether this member had the majority's digest when it was last compared.</summary>
+    internal bool AgreesWithMajority { get; private set; }
+
+    private long Now => _replica.Time.Milliseconds();
+
+    /// <summary>Has the leader compare the states now. The result is inconclusive if no leader does.</summary>
+    public Task<StateComparison> CompareAsync()
+    {
+        Call? call = null;
+        _replica.Step(server =>
+        {
+            if (_source is not { IsSupportedByAll: true })
+                return;
+
+            long patience = StartPatience * (long)server.Options.ElectionTimeout.TotalMilliseconds;
+            _calls.Add(call = new Call(Now + patience));
+            AskLeader(server);
+        });
+        return call?.Result.Task ?? Task.FromResult(StateComparison.None);
+    }
+
+    /// <summary>At the start, under the lock: resumes a repair that a restart has interrupted.</summary>
+    internal void Start(RaftServer server)
+    {
+        if (!_files.IsMarked)
+            return;
+
+        _logger.LogError("This node's state differed from the majority's. It serves nothing until it has reloaded it");
+        Diverge(server);
+    }
+
+    /// <summary>Under the lock: ends the calls that wait.</summary>
+    internal void Stop() => Answer(static _ => true, StateComparison.None);
+
+    internal void JoinPreserver(TimeSpan timeout) => _preserver?.Join(timeout);
+
+    /// <summary>Called for every entry, after it was queued on the apply loop.</summary>
+    internal void OnDelivered(long index)
+    {
+        if (index == _awaitedIndex)
+            EnqueueCapture();
+    }
+
+    internal void Receive(RaftServer server, int from, PeerFrame kind, ref ByteReader reader)
+    {
+        switch (kind)
+        {
+            case PeerFrame.DigestRequest:
+                (long term, long index) = (reader.Long(), reader.Long());
+                if (term >= server.Term)
+                    OnRequest(server, from, index);
+
+                break;
+            case PeerFrame.DigestReply:
+                _coordinator?.OnDigest(server, from, reader.Long(), DigestCodec.ReadDigest(ref reader));
+                break;
+            case PeerFrame.DigestVerdict:
+                OnVerdict(server, DigestCodec.ReadVerdict(ref reader));
+                break;
+            case PeerFrame.DigestWanted:
+                _coordinator?.OnWanted(server);
+                break;
+            case PeerFrame.ReloadWanted:
+                _coordinator?.OnReloadWanted(server, from);
+                break;
+        }
+    }
+
+    internal void OnRequest(RaftServer server, int leader, long index)
+    {
+        foreach (Call call in _calls)
+            (call.Index, call.Deadline) = (index, Now + MaxRoundMilliseconds);
+
+        // A slow member finishes the digest that it has begun, and compares it with the verdict that it has kept.
+        if (_source is null || _isDiverged || _own is { HasBegun: true, IsComplete: false })
+        {
+            Reply(server, leader, index, null);
+            return;
+        }
+
+        (_own, _awaitedIndex) = (new OwnDigest(index, leader), index);
+        EnqueueCapture(); // the entry may have been delivered already
+    }
+
+    internal void OnVerdict(RaftServer server, DigestVerdict verdict)
+    {
+        StateComparison comparison = verdict.Comparison;
+        if (comparison.Differing.Count > 0
+            && (Latest?.Outcome != comparison.Outcome || !Latest.Differing.SequenceEqual(comparison.Differing)))
+        {
+            _logger.LogError(
+                "The states of nodes {Nodes} differ at entry {Index}: {Consequence}",
+                string.Join(", ", comparison.Differing), comparison.Index, verdict.Majority is null
+                    ? "no majority agrees, so nothing is overwritten" : "they reload the state of the majority");
+        }
+
+        Latest = comparison.Outcome == ComparisonOutcome.Inconclusive ? Latest : comparison;
+        AgreesWithMajority &= comparison.Outcome != ComparisonOutcome.NoMajority;
+        _coordinator?.OnVerdict(verdict);
+        Answer(call => call.Index == comparison.Index, comparison);
+        if (_own is { } own && own.Index == comparison.Index)
+        {
+            own.Majority = verdict.Majority;
+            CompareOwn(server, own);
+        }
+    }
+
+    private void EnqueueCapture()
+    {
+        if (_own is { } own)
+            _replica.Loop.Enqueue(() => Capture(own));
+    }
+
+    /// <summary>On the apply loop.</summary>
+    private void Capture(OwnDigest own)
+    {
+        ApplyLoop loop = _replica.Loop;
+        if (own != _own || own.HasBegun || loop.AppliedIndex < own.Index)
+            return;
+
+        own.HasBegun = true;
+        if (loop.AppliedIndex == own.Index && !loop.IsInstallingSnapshot)
+            _source!.Compute(Complete);
+        else
+            Complete(null);
+
+        void Complete(ComputedDigest? digest) => _replica.Step(server =>
+        {
+            (own.IsComplete, own.Digest) = (true, digest);
+            Reply(server, own.Leader, own.Index, digest);
+            CompareOwn(server, own);
+        });
+    }
+
+    private void Reply(RaftServer server, int leader, long index, ComputedDigest? digest)
+    {
+        if (leader == server.NodeId)
+            _coordinator!.OnDigest(server, leader, index, digest);
+        else
+            DigestCodec.WriteReply(_links.LinkTo(leader)?.Queue, index, digest);
+    }
+
+    private void CompareOwn(RaftServer server, OwnDigest own)
+    {
+        if (own != _own || own is not { Digest: { } digest, Majority: { } majority }
+            || digest.Version != majority.Version)
+        {
+            return;
+        }
+
+        AgreesWithMajority = digest.Value == majority.Value;
+        if (AgreesWithMajority)
+            return;
+
+        _logger.LogError(
+            "This node's state differs from the majority's at entry {Index}. It serves nothing until it has reloaded "
+            + "it, and copies its files to {Folder}", own.Index, _files.Folder);
+        _isPreserving = true;
+        Diverge(server);
+        _preserver = BackgroundThread.Start("diverged files", Preserve);
+    }
+
+    private void Diverge(RaftServer server)
+    {
+        (_own, DivergedAt) = (null, _replica.Time.GetUtcNow());
+        server.RequireSnapshot("its state differs from the majority's");
+        SetDiverged(true);
+    }
+
+    private void SetDiverged(bool isDiverged)
+    {
+        _isDiverged = isDiverged;
+        _replica.Loop.Enqueue(() => _replica.Loop.IsDiverged = isDiverged);
+        DivergedChanged?.Invoke(isDiverged);
+    }
+
+    private void Preserve()
+    {
+        try
+        {
+            _files.Mark();
+            _files.Preserve();
+        }
+        catch (Exception exception) when (exception
+            is IOException or StorageException or UnauthorizedAccessException or ObjectDisposedException)
+        {
+            _logger.LogWarning("The copies in {Folder} are incomplete: {Reason}", _files.Folder, exception.Message);
+        }
+
+        _isPreserving = false;
+    }
+
+    private void OnTick(RaftServer server)
+    {
+        EndRepairIfDone(server);
+        _coordinator?.OnTick(server);
+        if (_calls.Count > 0)
+            Answer(call => Now >= call.Deadline, StateComparison.None);
+
+        if ((_isDiverged || _calls.Count > 0) && Now >= _askAgainAt)
+            AskLeader(server);
+    }
+
+    /// <summary>Repeated, because frames may be lost and leaders may change.</summary>
+    private void AskLeader(RaftServer server)
+    {
+        _askAgainAt = Now + (long)server.Options.HeartbeatInterval.TotalMilliseconds;
+        IFrameQueue? leader = server.Role == RaftRole.Leader ? null : _links.LinkTo(server.Leader)?.Queue;
+        if (server.NeedsSnapshot && !_isPreserving)
+            DigestCodec.WriteEmpty(leader, PeerFrame.ReloadWanted);
+
+        if (_calls.Exists(static call => call.Index == 0))
+        {
+            DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
+            _coordinator!.OnWanted(server);
+        }
+    }
+
+    private void EndRepairIfDone(RaftServer server)
+    {
+        if (!_isDiverged || server.NeedsSnapshot || _isPreserving)
+            return;
+
+        try
+        {
+            _files.Unmark();
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            _logger.LogWarning("The state will be reloaded again at the next start: {Reason}", exception.Message);
+        }
+
+        _logger.LogWarning("This node serves again, from entry {Index}", _replica.Loop.AppliedIndex);
+        SetDiverged(false);
+    }
+
+    private void OnLeaderChanged()
+    {
+        _coordinator?.OnLeaderChanged();
+        if (_replica.Steps.Server is not { } server)
+            return;
+
+        EndRepairIfDone(server); // a forced recovery ends it too, and the process may exit before the next tick
+        long deadline = Now + (StartPatience * (long)server.Options.ElectionTimeout.TotalMilliseconds);
+        foreach (Call call in _calls)
+            (call.Index, call.Deadline) = (0, Math.Min(call.Deadline, deadline));
+    }
+
+    private void Answer(Predicate<Call> isAnswered, StateComparison result)
+    {
+        foreach (Call call in _calls.FindAll(isAnswered))
+        {
+            _calls.Remove(call);
+            call.Result.SetResult(result);
+        }
+    }
+
+    /// <summary>A call of <see cref="CompareAsync"/>. Its index is 0 until a comparison has begun for it.</summary>
+    private sealed class Call(long deadline)
+    {
+        public Completion<StateComparison> Result { get; } = new();
+
+        public long Deadline { get; set; } = deadline;
+
+        public long Index { get; set; }
+    }
+
+    /// <summary>This member's part in a comparison. Its digest and the verdict may arrive in either order.</summary>
+    private sealed class OwnDigest(long index, int leader)
+    {
+        public long Index => index;
+
+        public int Leader => leader;
+
+        public bool HasBegun { get; set; }
+
+        public bool IsComplete { get; set; }
+
+        public ComputedDigest? Digest { get; set; }
+
+        public ComputedDigest? Majority { get; set; }
+    }
+}

@@ -1,0 +1,64 @@
+using System.Buffers.Binary;
+using System.Diagnostics;
+using System.Security.Cryptography;
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage;
+
+/// <summary>Hashes what <see cref="IStateMachine{TResult}.CaptureDigest"/> writes, on a thread of its own.</summary>
+/// <param name="machine">The program's state machine.</param>
+/// <param name="obstacle">Returns why the state is not that of the last applied entry, or null.</param>
+/// <param name="isSupportedByAll">Returns <see cref="IsSupportedByAll"/>.</param>
+/// <param name="options">The node's settings.</param>
+/// <param name="logger">Reports a digest that has failed.</param>
+internal sealed class StateMachineDigests<TResult>(
+    IStateMachine<TResult> machine, Func<string?> obstacle, Func<bool> isSupportedByAll, RaftNodeOptions options,
+    ILogger logger) : IDigestSource
+{
+    public bool IsSupportedByAll => isSupportedByAll();
+
+    public TimeSpan Interval => options.DigestInterval;
+
+    public static UInt128 Hash(Action<Stream> write)
+    {
+        using SHA256 hash = SHA256.Create();
+        using (CryptoStream hashed = new(Stream.Null, hash, CryptoStreamMode.Write))
+            write(hashed);
+
+        return BinaryPrimitives.ReadUInt128LittleEndian(hash.Hash);
+    }
+
+    public void Compute(Action<ComputedDigest?> done)
+    {
+        long began = Stopwatch.GetTimestamp();
+        (Action<Stream>? write, long version) = (null, 0);
+        Try(() => (write, version) = (obstacle() is null ? machine.CaptureDigest() : null, machine.DigestVersion));
+        if (write is null)
+        {
+            done(null);
+            return;
+        }
+
+        _ = Task.Factory.StartNew(
+            () =>
+            {
+                ComputedDigest? digest = null;
+                Try(() => digest = new ComputedDigest(version, Hash(write), Stopwatch.GetElapsedTime(began)));
+                done(digest);
+            },
+            CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+    }
+
+    /// <summary>A digest changes nothing, so its failure is no reason to stop the node.</summary>
+    private void Try(Action action)
+    {
+        try
+        {
+            action();
+        }
+        catch (Exception exception)
+        {
+            logger.LogWarning(exception, "The state machine's digest failed, so this node is not compared");
+        }
+    }
+}

@@ -1,0 +1,110 @@
+using Raft.Core;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// Verifies a state machine that has a digest, after a <see cref="RaftTestCluster{TResult}"/> has stopped. A new
+/// instance replays the entries, and must pass through each state in which a node has stopped. Another restores a
+/// snapshot of the replayed state, and must then have the same digest. Neither depends on timing or on a majority.
+/// </summary>
+internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>> create)
+{
+    private readonly Lock _lock = new();
+    private readonly SortedDictionary<long, LogEntry> _entries = [];
+    private readonly List<FinalState> _states = [];
+    private string? _failure;
+    private bool _cannotReplay;
+
+    /// <summary>Prepares for a node that is about to start.</summary>
+    /// <returns>The observer of its entries; null if the node is not checked.</returns>
+    public Action<LogEntry>? Observe(IStateMachine<TResult> machine, RaftNodeOptions options)
+    {
+        if (options.Role == MemberRole.Witness)
+            return null;
+
+        // A second instance of a durable state machine would share the database of the first.
+        bool isChecked = options.DigestInterval > TimeSpan.Zero && options.SkippedEntries.Count == 0
+            && machine is not IDurableStateMachine<TResult> && machine.CaptureDigest() is not null;
+        _cannotReplay |= !isChecked;
+        return isChecked ? Record : null;
+    }
+
+    /// <summary>Records the state of a node that has stopped.</summary>
+    public void Add(int number, RaftNode<TResult> node, IStateMachine<TResult> machine)
+    {
+        RaftReplica replica = node.Member.Replica;
+        lock (_lock)
+        {
+            if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
+                _failure ??= $"node {number} has seen the states of the nodes differ";
+
+            if (node.Completion.IsFaulted || node.WasAbandoned)
+                _cannotReplay = true;
+            else if (!_cannotReplay && node.HasState && DigestOf(machine) is { } digest)
+                _states.Add(new FinalState(number, replica.Loop.AppliedIndex, machine.DigestVersion, digest));
+        }
+    }
+
+    /// <summary>Runs the check, once.</summary>
+    /// <exception cref="InvalidOperationException">States differ.</exception>
+    public void Verify(bool isEnabled)
+    {
+        string? failure = isEnabled ? _failure ?? (_cannotReplay || _states.Count == 0 ? null : Replay()) : null;
+        (_failure, _cannotReplay) = (null, true);
+        if (failure is not null)
+        {
+            throw new InvalidOperationException(
+                $"The state machine does not replicate correctly: {failure}. Apply must use only the state and the "
+                + "entry, Restore must restore all that Apply changes, and the digest must not depend on either.");
+        }
+    }
+
+    private static UInt128? DigestOf(IStateMachine<TResult> machine) =>
+        machine.CaptureDigest() is { } write ? StateMachineDigests<TResult>.Hash(write) : null;
+
+    private static void Apply(IStateMachine<TResult> machine, in LogEntry entry)
+    {
+        try
+        {
+            machine.Apply(entry);
+        }
+        catch (Exception exception) when (machine.IsRefusal(exception))
+        {
+            // The nodes have refused the entry too.
+        }
+    }
+
+    private void Record(LogEntry entry)
+    {
+        lock (_lock)
+        {
+            // After a forced recovery there is more than one history.
+            if (!_entries.TryAdd(entry.Index, entry with { Payload = entry.Payload.ToArray() }))
+                _cannotReplay |= _entries[entry.Index].Id != entry.Id;
+        }
+    }
+
+    private string? Replay()
+    {
+        int number = _states[0].Node;
+        IStateMachine<TResult> replayed = create(number);
+        Queue<LogEntry> entries = new(_entries.Values);
+        foreach (FinalState state in _states.OrderBy(state => state.Index))
+        {
+            while (entries.Count > 0 && entries.Peek().Index <= state.Index)
+                Apply(replayed, entries.Dequeue());
+
+            if (state.Version == replayed.DigestVersion && DigestOf(replayed) is { } digest && digest != state.Digest)
+                return $"at entry {state.Index} the state of node {state.Node} differs from a replay of the log";
+        }
+
+        using MemoryStream snapshot = new();
+        (replayed.Capture() ?? replayed.Save)(snapshot);
+        IStateMachine<TResult> restored = create(number);
+        using MemoryStream saved = new(snapshot.ToArray(), writable: false);
+        restored.Restore(saved);
+        return DigestOf(restored) == DigestOf(replayed) ? null : "a restored state differs from the one that was saved";
+    }
+
+    private sealed record FinalState(int Node, long Index, long Version, UInt128 Digest);
+}

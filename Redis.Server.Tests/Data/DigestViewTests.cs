@@ -1,0 +1,68 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+using NUnit.Framework;
+using Redis.Server.Engine;
+using Redis.Server.Protocol;
+using Redis.Server.Tests.Oracle;
+
+namespace Redis.Server.Tests.Data;
+
+/// <summary><see cref="SnapshotViewTests"/> runs digests beside random writes and snapshots.</summary>
+internal sealed class DigestViewTests
+{
+    public static Digest Complete(DigestView view)
+    {
+        while (!view.Step(64 * 1024))
+        {
+        }
+
+        view.End();
+        return view.Result;
+    }
+
+    [TestCase("RPUSH k #")]
+    [TestCase("SADD k m#")]
+    [TestCase("HSET k f# v")]
+    [TestCase("ZADD k # m#")]
+    [TestCase("XADD k 1-# f v")]
+    public void AFrozenValueInParts_IgnoresLaterWrites(string command)
+    {
+        using LocalExecutor executor = new();
+        for (int i = 0; i < 1024; i++)
+            executor.RunRaw(RequestOf(command, i));
+
+        RedisObject value = executor.Keyspace.Peek("k"u8).Object!;
+        StrongBox<Digest> whole = new();
+        _ = value.AddInParts(whole).Count();
+        RedisObject frozen = value.Freeze();
+        executor.RunRaw(RequestOf(command, 5000));
+        StrongBox<Digest> parts = new();
+
+        Assert.That(frozen.AddInParts(parts).Count(), Is.GreaterThan(3));
+        Assert.That(parts.Value, Is.EqualTo(whole.Value));
+    }
+
+    [Test]
+    [Category("Long")]
+    public void AMillionKeys_TakeManyShortSteps()
+    {
+        using LocalExecutor executor = new();
+        for (int i = 0; i < 1_000_000; i++)
+            executor.Keyspace.SetString(ByteText.Bytes($"key:{i:000000000000}"), "a value of 20 bytes."u8);
+
+        executor.Databases.EndEntry();
+        Complete(new DigestView(executor.Databases, [], 0));
+        TimeSpan before = Process.GetCurrentProcess().TotalProcessorTime;
+        DigestView view = new(executor.Databases, [], 0);
+        int steps = 1;
+        while (!view.Step(96 * 1024))
+            steps++;
+
+        TimeSpan used = Process.GetCurrentProcess().TotalProcessorTime - before;
+        TestContext.Out.WriteLine($"{used.TotalMilliseconds:0} ms of processor time in {steps} steps");
+        Assert.That(steps, Is.GreaterThan(500));
+    }
+
+    private static Request RequestOf(string command, int number) =>
+        new(command.Replace("#", $"{number}", StringComparison.Ordinal).Split(' '));
+}

@@ -1,0 +1,222 @@
+using System.Collections;
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A point-in-time digest of all replicated state, computed in steps between log entries. It is used only on the apply
+/// thread, and may run beside a <see cref="SnapshotView"/>.
+/// </summary>
+/// <remarks>
+/// The digest is a sum over the keys, so their order does not matter. A key that is about to change before the walk
+/// reaches it is added first. A large value is frozen instead, and added in parts later. Encodings, access times and
+/// expired keys are left out, because clients of different members cannot tell states apart by them.
+/// </remarks>
+internal sealed class DigestView
+{
+    // A collection of more bytes than this is frozen and added in parts.
+    private const int LargeValue = 64 * 1024;
+
+    private readonly Databases _databases;
+    private readonly long _now;
+    private readonly Queue<DigestSection> _sections = new();
+    private readonly Queue<IEnumerator<int>> _parts = new();
+    private readonly FrozenStrings _strings = new();
+    private Digest _sum;
+
+    /// <summary>Captures the state. Only one view may exist at a time.</summary>
+    /// <param name="databases">The keys and the stored replies.</param>
+    /// <param name="parts">All other replicated state.</param>
+    /// <param name="now">The time of the last applied entry.</param>
+    public DigestView(Databases databases, IEnumerable<ISnapshotPart> parts, long now)
+    {
+        (_databases, _now) = (databases, now);
+        AddParts(parts);
+        _parts.Enqueue(AddAnswers(databases.Answers.Blocks()));
+        databases.DigestedStrings = _strings;
+        foreach (Keyspace keyspace in databases.Used)
+            _sections.Enqueue(keyspace.BeginDigest(this));
+    }
+
+    /// <summary>The digest, once <see cref="Step"/> has returned true.</summary>
+    public Digest Result => _sum;
+
+    /// <summary>Hashes about <paramref name="budget"/> more bytes. Returns true when the digest is complete.</summary>
+    public bool Step(int budget)
+    {
+        for (long left = budget; left > 0;)
+        {
+            if (_parts.TryPeek(out IEnumerator<int>? part))
+            {
+                if (part.MoveNext())
+                    left -= Digest.ItemCost + (long)part.Current;
+                else
+                    _parts.Dequeue().Dispose();
+            }
+            else if (!_sections.TryPeek(out DigestSection? section))
+            {
+                return true;
+            }
+            else if (section.Next < section.Count)
+            {
+                left -= Digest.ItemCost + section.Add(section.Next++);
+            }
+            else
+            {
+                _sections.Dequeue();
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Ends copy-on-write.</summary>
+    public void End()
+    {
+        _databases.DigestedStrings = null;
+        foreach (Keyspace keyspace in _databases.Used)
+            keyspace.EndDigest();
+    }
+
+    /// <summary>Adds a key, or freezes its value. Returns the number of bytes that were hashed.</summary>
+    public long AddKey(int database, KeyTable keys, int index, long expiry)
+    {
+        if (expiry >= 0 && expiry < _now)
+            return 0;
+
+        Digest key = default;
+        key.Add(database);
+        key.Add(keys.KeyAt(index));
+        key.Add(expiry);
+        RedisValue apart = keys.ApartValueAt(index);
+        if (apart.FreezeString() is { } text)
+        {
+            _strings.Add(text);
+            _parts.Enqueue(AddString(key, text));
+        }
+        else if (apart.Object is { MemoryBytes: > LargeValue } large)
+        {
+            _parts.Enqueue(AddCollection(key, large.Freeze()));
+        }
+        else
+        {
+            RedisValue value = keys.ValueAt(index);
+            if (value.Object is { } small)
+            {
+                using IEnumerator<int> parts = AddCollection(key, small);
+                while (parts.MoveNext())
+                {
+                }
+            }
+            else
+            {
+                value.AddTo(ref key);
+                _sum.AddUnordered(key);
+            }
+
+            return value.MemoryBytes;
+        }
+
+        return 0;
+    }
+
+    /// <summary>The order of the fields is ignored, because that of cached scripts differs between members.</summary>
+    private void AddParts(IEnumerable<ISnapshotPart> parts)
+    {
+        RdbExtras extras = [];
+        foreach (ISnapshotPart part in parts)
+            part.SaveForDigest(extras);
+
+        foreach (byte[] library in extras.Functions)
+            extras.Add("function", library);
+
+        _parts.Enqueue(AddFields(extras));
+    }
+
+    private IEnumerator<int> AddFields(RdbExtras extras)
+    {
+        foreach ((byte[] name, byte[] value) in extras)
+        {
+            Digest field = default;
+            field.Add(name);
+            field.Add(value);
+            _sum.AddUnordered(field);
+            yield return value.Length;
+        }
+    }
+
+    private IEnumerator<int> AddAnswers(Queue<ReadOnlyMemory<byte>> blocks)
+    {
+        while (blocks.TryDequeue(out ReadOnlyMemory<byte> records))
+        {
+            for (int length; !records.IsEmpty; records = records[length..])
+                yield return length = AddAnswer(records.Span);
+        }
+    }
+
+    /// <summary>The expiry time is left out, because <see cref="OnceAnswers.ExpireBy"/> changes it in place.</summary>
+    private int AddAnswer(ReadOnlySpan<byte> records)
+    {
+        OnceAnswer answer = OnceAnswers.First(records);
+        if (answer.Until > _now)
+        {
+            Digest one = default;
+            one.Add((long)answer.Sum);
+            one.Add(answer.Token);
+            one.Add(answer.Answer);
+            _sum.AddUnordered(one);
+        }
+
+        return answer.Length;
+    }
+
+    private IEnumerator<int> AddString(Digest key, FrozenString text)
+    {
+        while (!text.IsFinished)
+        {
+            ReadOnlySpan<byte> piece = text.Take();
+            key.Add(piece);
+            yield return piece.Length;
+        }
+
+        _strings.Remove(text);
+        _sum.AddUnordered(key);
+    }
+
+    private IEnumerator<int> AddCollection(Digest key, RedisObject value)
+    {
+        key.Add((long)value.Type);
+        StrongBox<Digest> digest = new(key);
+        foreach (int bytes in value.AddInParts(digest))
+            yield return bytes;
+
+        _sum.AddUnordered(digest.Value);
+    }
+}
+
+/// <summary>The keys of one database in a <see cref="DigestView"/>, and which of them it has added.</summary>
+/// <remarks>
+/// The marks belong to indexes, not to keys. That suffices because both indexes are added before a key moves, and a new
+/// key gets an index that is either beyond <see cref="Count"/> or was added when its previous key left.
+/// </remarks>
+internal sealed class DigestSection(DigestView view, int database, KeyTable keys, ExpiryHeap expiries)
+{
+    private readonly BitArray _isAdded = new(keys.Count);
+
+    /// <summary>The number of keys when the digest began.</summary>
+    public int Count => _isAdded.Length;
+
+    /// <summary>The index of the next key to visit.</summary>
+    public int Next { get; set; }
+
+    /// <summary>Adds the original key at an index unless that was done. Returns the number of bytes hashed.</summary>
+    public long Add(int index)
+    {
+        if (index >= Count || _isAdded[index])
+            return 0;
+
+        _isAdded[index] = true;
+        long expiry = keys.EntryAt(index).ExpirySlot is > 0 and int slot ? expiries.TimeOf(slot) : -1;
+        return view.AddKey(database, keys, index, expiry);
+    }
+}

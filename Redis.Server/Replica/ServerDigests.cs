@@ -1,0 +1,79 @@
+using System.Text;
+
+namespace Redis.Server;
+
+/// <summary>Computes the digests that the members compare, in slices on the apply loop.</summary>
+internal sealed class ServerDigests(Application application, CommandContext context, RaftSection options)
+    : IDigestSource
+{
+    // About a quarter of a millisecond of work, which is how long a request may have to wait for a slice.
+    private const int SliceBytes = 96 * 1024;
+
+    // Another release may hold the same data in another form.
+    private static readonly long Version = (long)SipHash.Hash(Encoding.UTF8.GetBytes(ServerVersion.Text));
+
+    private DigestView? _view;
+    private TimeSpan _cost;
+
+    public bool IsSupportedByAll => context.Version >= GroupVersion.Digests;
+
+    public TimeSpan Interval => options.DigestInterval;
+
+    public void Compute(Action<ComputedDigest?> done)
+    {
+        if (_view is not null || application.IsStateIncomplete)
+        {
+            done(null);
+            return;
+        }
+
+        long began = Platform.Timestamp;
+        _view = new DigestView(context.Databases, context.SnapshotParts, application.ClusterTime);
+        _cost = Platform.ElapsedSince(began);
+        if (Slice(done))
+            return;
+
+        try
+        {
+            BackgroundThread.Start("digest slices", () => RunSlices(done));
+        }
+        catch (IOException)
+        {
+            End();
+            done(null);
+        }
+    }
+
+    private void RunSlices(Action<ComputedDigest?> done)
+    {
+        try
+        {
+            application.InvokeInSlices(() => Slice(done), static () => false);
+        }
+        catch (OperationCanceledException)
+        {
+            // The node stops.
+        }
+    }
+
+    private bool Slice(Action<ComputedDigest?> done)
+    {
+        long began = Platform.Timestamp;
+        bool isComplete = _view!.Step(SliceBytes);
+        _cost += Platform.ElapsedSince(began);
+        if (isComplete)
+        {
+            ComputedDigest digest = new(Version, _view.Result.Value, _cost);
+            End();
+            done(digest);
+        }
+
+        return isComplete;
+    }
+
+    private void End()
+    {
+        _view!.End();
+        _view = null;
+    }
+}
