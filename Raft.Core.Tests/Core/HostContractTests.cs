@@ -45,6 +45,7 @@ public sealed class HostContractTests
         ["SendSnapshot"] = s => s.SendSnapshot(3),
         ["TransferLeadership"] = s => s.TransferLeadership(3),
         ["Campaign"] = s => s.Campaign(),
+        ["CompactLog"] = s => s.CompactLog(1),
         ["SnapshotTaken"] = s => s.SnapshotTaken(Snapshot),
         ["SnapshotInstalled"] = s => s.SnapshotInstalled(Snapshot),
         ["SnapshotRejected"] = s => s.SnapshotRejected(Snapshot),
