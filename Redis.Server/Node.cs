@@ -20,12 +20,12 @@ internal sealed class Node : INode
     private readonly ILogger _logger;
     private readonly RaftHost _host;
     private readonly AccessComparison _access;
-    private readonly CertificateWatch _certificates;
+    private readonly CertificateExpiryMonitor _certificates;
     private readonly Listener _listener;
-    private readonly ClientUpkeep _upkeep;
-    private bool _led;
+    private readonly ClientMaintenance _upkeep;
+    private bool _wasLeader;
     private bool _knewLeader;
-    private volatile bool _isHurried;
+    private volatile bool _skipsTransfer;
     private readonly MetricRegistry _metrics;
     private readonly IModuleService[] _modules;
     private readonly Completion _ended = new();
@@ -46,7 +46,7 @@ internal sealed class Node : INode
         _host = new RaftHost(options, context, users, dial, loggers);
         _host.Consensus.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
         _logger = loggers.CreateLogger<Node>();
-        if (users is { UsesFile: true, LetsAnyoneIn: true } && options.Security.RequirePass.Length > 0)
+        if (users is { UsesFile: true, AllowsAnonymous: true } && options.Security.RequirePass.Length > 0)
         {
             _logger.LogWarning(
                 "requirepass has no effect beside aclfile {File}, where the default user has no password", options.Security.AclFile);
@@ -54,7 +54,7 @@ internal sealed class Node : INode
 
         _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
             options, loggers.CreateRaftLogger<AccessComparison>());
-        _certificates = new CertificateWatch(() => tls.Terms, loggers.CreateLogger<CertificateWatch>());
+        _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries, loggers.CreateLogger<CertificateExpiryMonitor>());
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()
         {
@@ -73,23 +73,23 @@ internal sealed class Node : INode
             Context = context,
             Loggers = loggers,
             Logger = loggers.CreateLogger<ClientServices>(),
-            RequestShutdown = EndAtRequest,
+            RequestShutdown = RequestShutdown,
         };
-        context.Scripts.NodeAnswers = command => (command as LocalCommand)?.InScript is { } answer
+        context.Scripts.NodeLocalHandlers = command => (command as LocalCommand)?.InScript is { } answer
             ? (args, reply) => answer(services, args, reply) : null;
-        users.Deleted += user => _host.Application.Post(() => EndClientsOf(user, services));
-        users.Changed += (user, _) => _host.Application.Post(() => EndSubscribersOf(user, services));
+        users.Deleted += user => _host.ApplyLoop.Post(() => DisconnectClientsOf(user, services));
+        users.Changed += (user, _) => _host.ApplyLoop.Post(() => DisconnectSubscribersOf(user, services));
         _listener = new Listener(services);
         _host.Ticked += services.SlotIndexer.Tick;
-        _upkeep = new ClientUpkeep(
+        _upkeep = new ClientMaintenance(
             services.Clients, services.SubscriptionStarts, services.Role, services.Sampler.Sample, options,
             services.Logger);
         context.Invalidations.Find = id => services.Clients.Find(id)?.Local;
-        context.Invalidations.KeepWithin(options.TrackingTableMaxKeys);
+        context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys);
         options.Table.Changed += _ =>
-            _host.Application.Post(() => context.Invalidations.KeepWithin(options.TrackingTableMaxKeys));
+            _host.ApplyLoop.Post(() => context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys));
         NotifyAsConfigured(context, options);
-        _host.Consensus.StateChanged += change => LeaderChanged(services, change);
+        _host.Consensus.StateChanged += change => OnLeaderChanged(services, change);
         _metrics = services.Metrics;
         _modules = [.. options.Modules.Select(module => module.Attach(services)).OfType<IModuleService>()];
         foreach (IModuleService module in _modules)
@@ -128,15 +128,15 @@ internal sealed class Node : INode
     /// Disconnects a user's subscribers whose channels are no longer permitted, because messages are not checked
     /// individually. Also disconnects subscribers and monitors that a lagging node admitted without the new password.
     /// </summary>
-    private static void EndSubscribersOf(AclUser user, ClientServices services)
+    private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {
         foreach (ClientConnection client in services.Clients.All.Where(
-            client => client.Session.User == user && client.Local.Listens))
+            client => client.Session.User == user && client.Local.ReceivesPushes))
         {
             bool hearsTooMuch = Enum.GetValues<SubscriptionKind>().Any(kind =>
                 client.Local.Subscriptions.NamesOf(kind)
                     .Any(name => !user.Rights.AllowsChannel(name, isPattern: kind == SubscriptionKind.Pattern)));
-            if (hearsTooMuch || services.Users.Shared.LocksOut(client.Session.AdmittedAt))
+            if (hearsTooMuch || services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
                 client.Kill();
         }
     }
@@ -144,17 +144,17 @@ internal sealed class Node : INode
     /// <summary>
     /// Disconnects the clients of a deleted user, each after its reply, because a user can delete itself.
     /// </summary>
-    private static void EndClientsOf(AclUser user, ClientServices services)
+    private static void DisconnectClientsOf(AclUser user, ClientServices services)
     {
         foreach (ClientConnection client in services.Clients.All.Where(client => client.Session.User == user))
-            client.LoseUser();
+            client.OnUserDeleted();
     }
 
     /// <summary>Validates the options without touching the data directory.</summary>
     /// <exception cref="ConfigurationException">A node would not start with them.</exception>
     public static void Check(ServerOptions options)
     {
-        Refusals refusals = new();
+        ConfigurationErrors refusals = new();
         CommandTable table = new(Commands);
         refusals.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
         refusals.Try(() => RenamedCommands.Of(table, options.Security.RenamedCommands));
@@ -174,7 +174,7 @@ internal sealed class Node : INode
         State state = State.New(options);
 
         // A script gets the replies to INFO and the like from the log. This one is used only if the log has none.
-        state.Context.Scripts.NodeAnswers = static command => command is LocalCommand { InScript: not null }
+        state.Context.Scripts.NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
             ? static (_, reply) => reply.Error("ERR the node is being recovered") : null;
         return (new RaftHost(options, state.Context, state.Users,
             (_, _) => throw new IOException("this node is isolated"), loggers), state.Context);
@@ -184,7 +184,7 @@ internal sealed class Node : INode
     {
         _host.Open();
         _host.Membership.Prepare();
-        _ = new ClientPlaces(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
+        _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
         _listener.Start();
         _host.Membership.Start();
         _access.Start();
@@ -197,7 +197,7 @@ internal sealed class Node : INode
     public async Task StopAsync()
     {
         _listener.Dispose();
-        TimeSpan limit = _isHurried ? TimeSpan.Zero : _options.ShutdownTimeout;
+        TimeSpan limit = _skipsTransfer ? TimeSpan.Zero : _options.ShutdownTimeout;
         await _host.Membership.ResignAsync(limit).ConfigureAwait(false);
     }
 
@@ -214,9 +214,9 @@ internal sealed class Node : INode
         return ValueTask.CompletedTask;
     }
 
-    private void EndAtRequest(bool isHurried)
+    private void RequestShutdown(bool isHurried)
     {
-        _isHurried = isHurried;
+        _skipsTransfer = isHurried;
         _ended.TrySetResult();
     }
 
@@ -233,9 +233,9 @@ internal sealed class Node : INode
         {
             bool wanted = (options.Data.NotifyKeyspaceEvents & KeyspaceEventClasses.Channels) != 0;
             if (wanted && context.Channels.Notifications is null)
-                context.Databases.Observe(notifications);
+                context.Databases.AddObserver(notifications);
             else if (!wanted && context.Channels.Notifications is not null)
-                context.Databases.Ignore(notifications);
+                context.Databases.RemoveObserver(notifications);
 
             context.Channels.Notifications = wanted ? notifications : null;
         }
@@ -246,16 +246,16 @@ internal sealed class Node : INode
     /// leader is lost, because this node may then miss writes. Runs under the consensus lock, so this work is queued
     /// before any entry of the next leader.
     /// </summary>
-    private void LeaderChanged(ClientServices services, in RaftChange change)
+    private void OnLeaderChanged(ClientServices services, in RaftChange change)
     {
         bool leads = change.Role == RaftRole.Leader;
-        if (leads != _led)
-            _host.Application.Add(Work.Run(services.Role.DisconnectMisinformed));
+        if (leads != _wasLeader)
+            _host.ApplyLoop.Add(Work.Run(services.Role.DisconnectMisinformed));
 
         if (_knewLeader && change.Leader == 0)
-            _host.Application.Add(Work.Run(services.Invalidations.InvalidateAll));
+            _host.ApplyLoop.Add(Work.Run(services.Invalidations.InvalidateAll));
 
-        (_led, _knewLeader) = (leads, change.Leader != 0);
+        (_wasLeader, _knewLeader) = (leads, change.Leader != 0);
     }
 
     private async Task EndedAsync() =>
@@ -272,7 +272,7 @@ internal sealed class Node : INode
             ConfiguredUsers.Load(users, options);
             UserEntries userEntries = new(users);
             CommandTable logged = new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]);
-            CommandContext context = EngineState.Create(logged, users.Shared, state =>
+            CommandContext context = EngineState.Create(logged, users.Replicated, state =>
             {
                 state.Version = GroupVersion.Oldest;
                 state.SnapshotParts.Add(state.Replacement);

@@ -51,7 +51,7 @@ internal static class Program
                     ToolContext.SubcommandsOf(ModuleList.All).Select(one => (one.Name, one.Summary)), Console.Out);
                 return ExitCode.Success;
             case ["--check-config", .. string[] rest]:
-                Refusals refusals = new();
+                ConfigurationErrors refusals = new();
                 ServerOptions given = CommandLine.Parse(ModuleList.All, rest, StandardInput, refusals);
                 refusals.Try(() => LogSink.Check(given));
                 refusals.Try(() => Node.Check(given));
@@ -66,15 +66,15 @@ internal static class Program
         }
     }
 
-    private static async Task<int> RunNodeAsync(string[] args, WrittenTextReader input)
+    private static async Task<int> RunNodeAsync(string[] args, LazyTextReader input)
     {
         using EarlyStop stop = new();
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
-        HeapShare.Apply(options, HeapShare.Limit);
+        HeapBudget.Apply(options, HeapBudget.Limit);
         foreach (ServerModule module in options.Modules)
             module.OnOptionsLoaded(options);
 
-        ChosenHost.Apply(options, Environment.GetEnvironmentVariable(ChosenHost.Variable));
+        ContainerHostName.Apply(options, Environment.GetEnvironmentVariable(ContainerHostName.Variable));
         if (Daemon.IsWanted(options))
         {
             stop.Dispose(); // a launcher that is killed must not report a successful start
@@ -87,11 +87,11 @@ internal static class Program
             return exitCode;
 
         // The options are parsed again, because the old node has registered its handlers with them.
-        WrittenTextReader again = new("standard input", () => new MemoryStream(ByteText.Bytes(input.Text)));
+        LazyTextReader again = new("standard input", () => new MemoryStream(ByteText.Encode(input.Text)));
         return await RunNodeAsync(args, again).ConfigureAwait(false);
     }
 
-    private static WrittenTextReader StandardInput => new("standard input", Console.OpenStandardInput);
+    private static LazyTextReader StandardInput => new("standard input", Console.OpenStandardInput);
 
     private static Node CreateNode(ServerOptions options, ILoggerFactory loggers, LogSink sink) =>
         new(options, loggers, sink);

@@ -56,7 +56,7 @@ public class Dictionary
         {
             for (int i = 0; i < batch; i++)
                 hashes[i] = KeyTable.HashOf(_asked[first + i]);
-            _dict.FindTogether(hashes, links);
+            _dict.FindBatch(hashes, links);
             for (int i = 0; i < batch; i++)
                 sum += _dict.Find(_asked[first + i]);
         }

@@ -8,7 +8,7 @@ internal static class ChildProcess
     /// <summary>
     /// Processor time after which a program counts as hung. Elapsed time would mistake a busy machine for a loop.
     /// </summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan ProcessorTimeLimit = TimeSpan.FromMinutes(4);
 
     /// <summary>A limit on elapsed time, because a deadlocked program uses no processor time.</summary>
     private static readonly TimeSpan LongestWait = TimeSpan.FromMinutes(20);
@@ -27,7 +27,7 @@ internal static class ChildProcess
         Stopwatch watch = Stopwatch.StartNew();
         while (!process.WaitForExit(TimeSpan.FromSeconds(1)))
         {
-            if (ProcessorTimeOf(process) > (patience ?? Patience) || watch.Elapsed > LongestWait)
+            if (ProcessorTimeOf(process) > (patience ?? ProcessorTimeLimit) || watch.Elapsed > LongestWait)
             {
                 process.Kill(entireProcessTree: true);
                 process.WaitForExit(); // its files are replaced next

@@ -63,7 +63,7 @@ internal sealed class Scenario
                 _backups[Node(node)] = Node(node).Disk.Copy();
                 break;
             case ["putback", string node]:
-                Node(node).PutBack(_backups[Node(node)].Copy());
+                Node(node).RestoreDisk(_backups[Node(node)].Copy());
                 break;
             case ["messages", string on]:
                 _trace.ShowsMessages = on == "on";

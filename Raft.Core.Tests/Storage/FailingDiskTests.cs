@@ -32,12 +32,12 @@ internal sealed class FailingDiskTests
             StorageNode restarted = new(disk);
             string when = $"failure at step {step}";
             if (failed is not null)
-                Assert.That(restarted.Judge(failed), Is.Null, when);
+                Assert.That(restarted.FindViolation(failed), Is.Null, when);
 
             restarted.Accept();
             restarted.CatchUp();
             disk.Crash(kind, new Random(step));
-            Assert.That(new StorageNode(disk).Judge(restarted), Is.Null, $"{when}, then a power cut: {kind}");
+            Assert.That(new StorageNode(disk).FindViolation(restarted), Is.Null, $"{when}, then a power cut: {kind}");
         }
     }
 
@@ -93,7 +93,7 @@ internal sealed class FailingDiskTests
         disk.Capacity = long.MaxValue;
         node.Run([new(Verb.Append, 1), new(Verb.Sync), new(Verb.Append, 1), new(Verb.Sync)]);
         disk.Crash(CrashKind.Lost, new Random(1));
-        Assert.That(new StorageNode(disk).Judge(node), Is.Null);
+        Assert.That(new StorageNode(disk).FindViolation(node), Is.Null);
     }
 
     [Test]

@@ -38,7 +38,7 @@ internal sealed class SegmentReuseTests
         node.Run([new(Verb.Append, 5, 1500), new(Verb.Sync)]);
         Assert.That(Spares(disk), Is.Not.Empty, "a new file would make the names of all durable");
         disk.Crash(CrashKind.Lost, new Random(1));
-        Assert.That(new StorageNode(disk).Judge(node), Is.Null);
+        Assert.That(new StorageNode(disk).FindViolation(node), Is.Null);
     }
 
     /// <summary>
@@ -48,7 +48,7 @@ internal sealed class SegmentReuseTests
     public void Entries_in_a_reused_segment_are_not_durable_before_its_rename()
     {
         using TemporaryDirectory temporary = new();
-        using SlowNames disk = new(new PosixDisk());
+        using SlowRenameDisk disk = new(new PosixDisk());
         using DataDirectory directory = DataDirectory.Open(temporary["node"], disk);
         using RaftLog log = RaftLog.Open(directory, StorageNode.Options with { HasThread = true });
         Append(log, 11);

@@ -27,5 +27,5 @@ internal interface IFrameHandler
 {
     /// <summary>Handles a frame within a step. False if the frame is not one of the host's.</summary>
     /// <exception cref="FormatException">It is damaged.</exception>
-    bool TryTake(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch);
+    bool TryHandle(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameContext scratch);
 }

@@ -12,7 +12,7 @@ internal sealed class LogTrace(RaftTracing tracing)
     /// <summary>Called after each step.</summary>
     public void OnStep(RaftLog log)
     {
-        if (!tracing.Shows(RaftTrace.RaftLog))
+        if (!tracing.IsEnabled(RaftTrace.RaftLog))
             return;
 
         if (log.Base != _base)

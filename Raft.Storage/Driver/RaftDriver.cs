@@ -95,13 +95,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Role, term and leader as of the last change. Any thread.</summary>
     public RaftChange State => _state.Change;
 
-    protected override long Calendar => _status.Time;
+    protected override long WallClock => _status.Time;
 
     protected override long EntryTime => _host.EntryTime;
 
-    protected override PeerSigns Signs => _status.Own;
+    protected override PeerStatusFlags StatusFlags => _status.Own;
 
-    protected override long SaveTurn => _status.SaveTurn;
+    protected override long SnapshotPermit => _status.SaveTurn;
 
     /// <summary>Creates the server. Steps have an effect from here on. Any thread.</summary>
     public void Start(ReplicaFiles files, Func<IRaftCallbacks, RaftServer> create)
@@ -111,7 +111,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             _files = files;
             Forwarding.Begin(files.Identity.NodeId);
             Steps.Start(files.Log!, () => create(this));
-            _links.Adjust(Steps.Server!.Configuration, files.Identity.NodeId);
+            _links.UpdateMembers(Steps.Server!.Configuration, files.Identity.NodeId);
         }
     }
 
@@ -128,15 +128,15 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 _host.OnLost(waiter, ProposalFate.Unknown);
 
             Forwarding.FailAll();
-            _links.Adjust(ClusterConfiguration.Empty, 0);
+            _links.UpdateMembers(ClusterConfiguration.Empty, 0);
         }
     }
 
     /// <summary>The size of a proposal header.</summary>
-    public int NameSize => _header.Size;
+    public int HeaderSize => _header.Size;
 
     /// <summary>A copy of a payload with the header of this session, as <see cref="Forwarding"/> needs it.</summary>
-    public byte[] Named(ReadOnlySpan<byte> payload) => _header.Wrap(Forwarding.Session, payload);
+    public byte[] WithHeader(ReadOnlySpan<byte> payload) => _header.Wrap(Forwarding.Session, payload);
 
     /// <summary>Records that another member waits for the commit of an entry.</summary>
     public void AwaitCommit(int node, EntryId entry) => _forwarded.AwaitCommit(node, entry);
@@ -168,13 +168,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         {
             isTaken = !needsLeader || server.Leader != 0;
             if (isTaken)
-                Forwarding.Add(Named(payload), waiter);
+                Forwarding.Add(WithHeader(payload), waiter);
         });
         return isTaken;
     }
 
     /// <summary>Requests a read index from the current or next leader. Any thread.</summary>
-    public bool CatchUp(TWaiter reader, bool needsLeader)
+    public bool TryRead(TWaiter reader, bool needsLeader)
     {
         bool isAsked = false;
         Steps.Step(server =>
@@ -340,7 +340,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _tracing.Write(
             RaftTrace.Node, $"the members are {string.Join(", ", configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
-        _links.Adjust(configuration, _files!.Identity.NodeId);
+        _links.UpdateMembers(configuration, _files!.Identity.NodeId);
     }
 
     ReadOnlyMemory<byte> IRaftCallbacks.ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>
@@ -360,7 +360,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     long IStepHost.Applied => _owner.AppliedIndex;
 
-    void IStepHost.Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    void IStepHost.Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
@@ -384,8 +384,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             case PeerFrame.AppendReply:
                 AppendReply answer = PeerCodec.ReadAppendReply(ref reader);
                 _status.Record(from, reader.LongIfAny(), server.Configuration);
-                _status.Record(from, (PeerSigns)reader.LongIfAny());
-                _links.LinkTo(from)?.Appends.Answered(answer);
+                _status.Record(from, (PeerStatusFlags)reader.LongIfAny());
+                _links.LinkTo(from)?.Appends.OnReply(answer);
                 _readQuorum.OnReply(from, answer.Round);
                 server.Receive(from, answer);
                 break;
@@ -421,8 +421,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 break;
             default:
                 Counters.SnapshotPartsReceived += kind == PeerFrame.SnapshotRequest ? 1 : 0;
-                if (_frameHandler?.TryTake(server, from, kind, ref reader, scratch) != true)
-                    Hand(server, from, kind, ref reader, scratch);
+                if (_frameHandler?.TryHandle(server, from, kind, ref reader, scratch) != true)
+                    Dispatch(server, from, kind, ref reader, scratch);
 
                 break;
         }
@@ -470,7 +470,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private void Write(int to, in AppendRequest message)
     {
         if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
-            PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Sort(message, SaveTurn), SaveTurn);
+            PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Route(message, SnapshotPermit), SnapshotPermit);
     }
 
     /// <summary>

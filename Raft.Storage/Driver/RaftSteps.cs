@@ -15,7 +15,7 @@ internal interface IStepHost
     /// Passes the message in a frame to the server, under the lock. The bytes are valid during the call.
     /// </summary>
     /// <exception cref="FormatException">The frame is malformed or unknown. The server is unchanged.</exception>
-    void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch);
+    void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch);
 
     /// <summary>Called after each input, under the lock.</summary>
     void OnStepCompleted(RaftServer server);
@@ -82,7 +82,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
     /// <summary>Handles a frame of another member.</summary>
     /// <exception cref="FormatException">The frame is malformed or unknown.</exception>
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         lock (Lock)
         {

@@ -12,11 +12,11 @@ namespace Raft.Storage.LowLevel;
 internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, SnapshotRotation? rotation)
 {
     /// <summary>This member's wall clock.</summary>
-    public long Time => clocks.Own;
+    public long Time => clocks.LocalTime;
 
     /// <summary>The flags that this member sends to its leader.</summary>
-    public PeerSigns Own => (disk.IsFull ? PeerSigns.DiskIsFull : PeerSigns.None)
-        | (rotation is { Wants: true } ? PeerSigns.WantsToSave : PeerSigns.None);
+    public PeerStatusFlags Own => (disk.IsFull ? PeerStatusFlags.DiskIsFull : PeerStatusFlags.None)
+        | (rotation is { Wants: true } ? PeerStatusFlags.WantsToSave : PeerStatusFlags.None);
 
     /// <summary>The member that the leader allows to take a snapshot; 0 if all may.</summary>
     public long SaveTurn
@@ -30,17 +30,17 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
     }
 
     /// <summary>Records a member's wall clock.</summary>
-    public void Record(int member, long time, ClusterConfiguration members) => clocks.Note(member, time, members);
+    public void Record(int member, long time, ClusterConfiguration members) => clocks.Record(member, time, members);
 
     /// <summary>Records the flags in a follower's reply.</summary>
-    public void Record(int member, PeerSigns signs)
+    public void Record(int member, PeerStatusFlags signs)
     {
-        disk.Record(member, signs.HasFlag(PeerSigns.DiskIsFull));
-        rotation?.Record(member, signs.HasFlag(PeerSigns.WantsToSave));
+        disk.Record(member, signs.HasFlag(PeerStatusFlags.DiskIsFull));
+        rotation?.Record(member, signs.HasFlag(PeerStatusFlags.WantsToSave));
     }
 
     /// <summary>
     /// Called when this member becomes a follower, which receives no replies to keep the clocks current.
     /// </summary>
-    public void Reset() => clocks.Forget();
+    public void Reset() => clocks.Clear();
 }

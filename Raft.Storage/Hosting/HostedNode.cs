@@ -20,7 +20,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
     /// <summary>
     /// Creates the node. Not called if a test has registered its own <see cref="IRaftNode{TResult}"/>.
     /// </summary>
-    public RaftNode<TResult> Make(RaftNodeOptions options, IStateMachine<TResult> stateMachine, bool stopsHost)
+    public RaftNode<TResult> Create(RaftNodeOptions options, IStateMachine<TResult> stateMachine, bool stopsHost)
     {
         _stopsHost = stopsHost;
         return _node = new RaftNode<TResult>(options, stateMachine);

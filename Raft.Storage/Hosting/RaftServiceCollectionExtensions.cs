@@ -43,7 +43,7 @@ public static class RaftServiceCollectionExtensions
         services.AddKeyedSingleton<IRaftNode<TResult>>(name, (provider, _) =>
         {
             RaftHostOptions options = provider.GetRequiredService<IOptionsMonitor<RaftHostOptions>>().Get(name);
-            return provider.GetRequiredKeyedService<HostedNode<TResult>>(name).Make(
+            return provider.GetRequiredKeyedService<HostedNode<TResult>>(name).Create(
                 options.ForNode(provider.GetRequiredService<ILoggerFactory>()),
                 provider.GetRequiredKeyedService<TStateMachine>(name), options.StopsHost);
         });

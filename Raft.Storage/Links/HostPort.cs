@@ -26,16 +26,16 @@ public static class HostPort
         TryParse(text, out string host, out int port) ? (host, port) : (text, 0);
 
     /// <summary>Formats an address as Redis does, without brackets around an IPv6 host.</summary>
-    public static string Plain(string text) =>
+    public static string WithoutBrackets(string text) =>
         TryParse(text, out string host, out int port)
             ? string.Create(CultureInfo.InvariantCulture, $"{host}:{port}")
             : text;
 
     /// <summary>Compares two addresses, ignoring case and brackets. Names are not resolved.</summary>
     public static bool AreSame(string one, string other) =>
-        string.Equals(Plain(one), Plain(other), StringComparison.OrdinalIgnoreCase);
+        string.Equals(WithoutBrackets(one), WithoutBrackets(other), StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Validates a setting, which may be empty. Returns an error message, or null.</summary>
-    public static string? Check(string text) =>
+    public static string? Validate(string text) =>
         text.Length == 0 || TryParse(text, out _, out _) ? null : "argument must be an address of the form host:port";
 }

@@ -30,7 +30,7 @@ public interface IPeerHost
     TimeSpan ReconnectInterval { get; }
 
     /// <summary>Addresses from the operator, which are tried when a member is not at its known address.</summary>
-    IReadOnlyList<string> NamedAddresses { get; }
+    IReadOnlyList<string> SeedAddresses { get; }
 
     /// <summary>The address at which other members reach this node, or null if it is unknown.</summary>
     string? OwnAddress { get; }
@@ -45,5 +45,5 @@ public interface IPeerHost
     bool HasLanes(int version);
 
     /// <summary>Called when a peer reports that this node has been removed from the cluster.</summary>
-    void Retire();
+    void OnRemoved();
 }

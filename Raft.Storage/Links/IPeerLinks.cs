@@ -9,7 +9,7 @@ internal interface IPeerLinks
     IPeerLink? LinkTo(int nodeId);
 
     /// <summary>Opens and closes links to match a new configuration.</summary>
-    void Adjust(ClusterConfiguration configuration, int self);
+    void UpdateMembers(ClusterConfiguration configuration, int self);
 
     /// <summary>Sends the queued frames. Thread-safe.</summary>
     void Flush();

@@ -22,16 +22,16 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
     private EntryId _last;
 
     /// <summary>Whether a large append is in flight.</summary>
-    private bool IsUnderWay => _last != EntryId.None && _lane is { HasEnded: false };
+    private bool IsInFlight => _last != EntryId.None && _lane is { HasEnded: false };
 
     /// <summary>
     /// Sends an append over the lane if it is large or follows a large one. Returns what the main connection sends.
     /// </summary>
     /// <param name="message">The append that Raft wants to send.</param>
     /// <param name="saveTurn">The node that may save a snapshot; sent with every append.</param>
-    public AppendRequest Sort(in AppendRequest message, long saveTurn)
+    public AppendRequest Route(in AppendRequest message, long saveTurn)
     {
-        if (IsUnderWay && message.Term == _first.Term && message.Previous.Index >= _first.Previous.Index)
+        if (IsInFlight && message.Term == _first.Term && message.Previous.Index >= _first.Previous.Index)
         {
             bool isLater = message.Previous.Index >= _last.Index && !message.Entries.IsEmpty;
             Send(_lane!, isLater ? message : HeartbeatFor(message, _last), saveTurn);
@@ -41,7 +41,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
         if (PeerCodec.LengthOf(message) < length)
             return message;
 
-        if (IsUnderWay || _lane is not { HasEnded: false })
+        if (IsInFlight || _lane is not { HasEnded: false })
         {
             _lane?.Dispose(); // its queued frames are obsolete
             _lane = open();
@@ -57,7 +57,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
     }
 
     /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
-    public void Answered(in AppendReply reply)
+    public void OnReply(in AppendReply reply)
     {
         // The follower has either stored the large append or rejected it.
         if (_last != EntryId.None && reply.Term >= _first.Term

@@ -62,5 +62,5 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     }
 
     private static string[] Distinct(IEnumerable<string?> addresses) =>
-        [.. addresses.OfType<string>().Select(HostPort.Plain).Distinct(StringComparer.OrdinalIgnoreCase)];
+        [.. addresses.OfType<string>().Select(HostPort.WithoutBrackets).Distinct(StringComparer.OrdinalIgnoreCase)];
 }

@@ -25,10 +25,10 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     private volatile Comparison _comparison = new(ClusterConfiguration.Empty, 0, 0);
 
     /// <summary>This node's wall clock.</summary>
-    internal long Own => wallClock();
+    internal long LocalTime => wallClock();
 
     /// <summary>This node's wall clock plus <see cref="Correction"/>.</summary>
-    public long Agreed
+    public long MajorityTime
     {
         get
         {
@@ -43,7 +43,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     /// <summary>
     /// How many milliseconds a peer's clock is ahead of the majority's; 0 if within the tolerance or unknown.
     /// </summary>
-    public long Error(int nodeId)
+    public long OffsetOf(int nodeId)
     {
         long own = wallClock() - monotonicClock();
         long error = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - own - Compare(own).Correction : 0;
@@ -54,7 +54,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     /// <param name="from">The peer.</param>
     /// <param name="time">Its wall clock; 0 from a release that does not send it.</param>
     /// <param name="members">The current configuration.</param>
-    internal void Note(int from, long time, ClusterConfiguration members)
+    internal void Record(int from, long time, ClusterConfiguration members)
     {
         long epoch = time - monotonicClock();
         bool hasChanged = time != 0 && !(_epochs.TryGetValue(from, out long known) && Math.Abs(epoch - known) < MinChange);
@@ -66,15 +66,15 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     }
 
     /// <summary>Discards the samples, which become stale when this node no longer receives replies.</summary>
-    internal void Forget()
+    internal void Clear()
     {
         _epochs.Clear();
         _comparison = new Comparison(ClusterConfiguration.Empty, 0, 0);
     }
 
     /// <summary>Returns a voter whose clock agrees with the majority, or 0 if none is known.</summary>
-    internal int RightVoter(ClusterConfiguration members) =>
-        _epochs.Keys.Order().FirstOrDefault(id => members.Find(id)?.CanLead() == true && Error(id) == 0);
+    internal int FindAccurateVoter(ClusterConfiguration members) =>
+        _epochs.Keys.Order().FirstOrDefault(id => members.Find(id)?.CanLead() == true && OffsetOf(id) == 0);
 
     private Comparison Compare(long own)
     {

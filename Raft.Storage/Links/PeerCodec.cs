@@ -29,13 +29,13 @@ internal enum PeerFrame : byte
     DigestWanted = 23,
     ReloadWanted = 24,
     Greeting = 32,
-    Welcome = 33,
+    GreetingReply = 33,
     Question = 34,
     Answer = 35,
     Proposal = 36,
     ProposalTaken = 37,
     GreetingForLong = 38,
-    Place = 39,
+    Address = 39,
     NamedJoin = 40,
     ProtocolSpoken = 41,
     ProtocolRequired = 42,
@@ -106,7 +106,7 @@ internal static class PeerCodec
     }
 
     /// <summary>Writes an append reply, followed by the sender's wall clock and status flags.</summary>
-    public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerSigns signs) =>
+    public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerStatusFlags signs) =>
         queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8, (Message: message, Time: time, Signs: (long)signs),
             static (span, in m) =>
             Begin(span, PeerFrame.AppendReply).Put(m.Message.Term)

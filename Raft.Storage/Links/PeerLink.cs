@@ -60,7 +60,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
     public bool IsConnected => ActiveQueue is not null;
 
     /// <summary>Whether the peer has been disconnected for longer than a restart takes.</summary>
-    public bool IsMissed =>
+    public bool IsDown =>
         !IsConnected && Volatile.Read(ref _disconnectedAt) is > 0 and long since
             && Platform.TickCount - since > RestartMilliseconds;
 
@@ -74,12 +74,12 @@ public sealed class PeerLink : IPeerLink, IDisposable
     public long SecondsInState => _stateChangedAt == 0 ? -1 : (Platform.TickCount - _stateChangedAt) / 1000;
 
     /// <summary>The bytes that wait to be sent.</summary>
-    public long Waiting => ActiveQueue?.Waiting ?? 0;
+    public long QueuedBytes => ActiveQueue?.QueuedBytes ?? 0;
 
     /// <summary>
     /// Whether an outbound connection is open, which proves that the peer is at <see cref="Address"/>.
     /// </summary>
-    internal bool IsReached => _outbound is not null;
+    internal bool HasOutbound => _outbound is not null;
 
     /// <summary>The peer's own connection, if the protocol is two-way. Used while there is no outbound one.</summary>
     internal SendQueue? Inbound
@@ -87,7 +87,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
         set => _inbound = value;
     }
 
-    IFrameQueue? IPeerLink.Queue => ActiveQueue is { Waiting: < MaxQueuedBytes } queue ? queue : null;
+    IFrameQueue? IPeerLink.Queue => ActiveQueue is { QueuedBytes: < MaxQueuedBytes } queue ? queue : null;
 
     LongAppends IPeerLink.Appends => _appends;
 
@@ -126,7 +126,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
         if (isFirst)
         {
             _reconnect.Address = addresses[0];
-            _ = _reconnect.RunAsync(RunConnectionAsync, () => _host.ReconnectInterval, _host.Retire, _stop.Token);
+            _ = _reconnect.RunAsync(RunConnectionAsync, () => _host.ReconnectInterval, _host.OnRemoved, _stop.Token);
         }
     }
 
@@ -214,7 +214,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
             Volatile.Write(ref _disconnectedAt, Platform.TickCount);
 
         IReadOnlyList<string> candidates = _addresses;
-        if (IsMissed)
+        if (IsDown)
             candidates = [.. candidates, .. _mesh.FallbackAddresses(this).Except(candidates)];
 
         return candidates[(int)(_attempts++ % candidates.Count)];

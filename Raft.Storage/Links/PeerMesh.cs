@@ -43,9 +43,9 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
     public bool HasInbound(int nodeId) => _inbound.ContainsKey(nodeId);
 
     /// <summary>Announces this node's new address, by reconnecting every link.</summary>
-    public void IntroduceAnew(ClusterConfiguration configuration, int self)
+    public void AnnounceAddress(ClusterConfiguration configuration, int self)
     {
-        Adjust(configuration, self);
+        UpdateMembers(configuration, self);
         foreach (PeerLink link in _links)
             link.Reconnect();
     }
@@ -93,7 +93,7 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
 
     IPeerLink? IPeerLinks.LinkTo(int nodeId) => LinkTo(nodeId);
 
-    void IPeerLinks.Adjust(ClusterConfiguration configuration, int self) => Adjust(configuration, self);
+    void IPeerLinks.UpdateMembers(ClusterConfiguration configuration, int self) => UpdateMembers(configuration, self);
 
     void IPeerLinks.Flush() => Flush();
 
@@ -103,7 +103,7 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
             link.Flush();
     }
 
-    internal void Adjust(ClusterConfiguration configuration, int self)
+    internal void UpdateMembers(ClusterConfiguration configuration, int self)
     {
         _addresses = configuration.Members.Count == 0
             ? PeerAddressBook.Empty
@@ -123,7 +123,7 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
 
     /// <summary>The addresses to try for a node that is at none of its likely ones. Thread-safe.</summary>
     internal IReadOnlyList<string> FallbackAddresses(PeerLink lost) => _addresses.All(
-        host.NamedAddresses, _links.Where(link => link != lost && link.IsConnected).Select(link => link.Address));
+        host.SeedAddresses, _links.Where(link => link != lost && link.IsConnected).Select(link => link.Address));
 
     private void Rebuild()
     {

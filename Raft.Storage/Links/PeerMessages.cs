@@ -9,21 +9,21 @@ namespace Raft.Storage.LowLevel;
 internal abstract class PeerMessages
 {
     /// <summary>The wall clock in Unix milliseconds, sent with replies for <see cref="PeerClocks"/>.</summary>
-    protected abstract long Calendar { get; }
+    protected abstract long WallClock { get; }
 
     /// <summary>The timestamp that this node would give an entry now, or 0 to send none.</summary>
     protected virtual long EntryTime => 0;
 
     /// <summary>The status flags that this node reports to its leader.</summary>
-    protected virtual PeerSigns Signs => PeerSigns.None;
+    protected virtual PeerStatusFlags StatusFlags => PeerStatusFlags.None;
 
     /// <summary>The node that may save a snapshot now, or 0 if all may.</summary>
-    protected virtual long SaveTurn => 0;
+    protected virtual long SnapshotPermit => 0;
 
     /// <summary>Decodes a frame and passes it to Raft. The frame's bytes are valid only during the call.</summary>
     /// <exception cref="FormatException">The frame is malformed or no Raft message. Raft is unchanged.</exception>
-    public static void Hand(RaftServer server, int from, PeerFrame kind, ref ByteReader reader,
-        PeerFrameScratch scratch)
+    public static void Dispatch(RaftServer server, int from, PeerFrame kind, ref ByteReader reader,
+        PeerFrameContext scratch)
     {
         switch (kind)
         {
@@ -68,13 +68,13 @@ internal abstract class PeerMessages
     public void Send(int to, in VoteReply message)
     {
         if (QueueTo(to, PeerFrame.VoteReply) is { } queue)
-            PeerCodec.Write(queue, message, Calendar);
+            PeerCodec.Write(queue, message, WallClock);
     }
 
     public virtual void Send(int to, in AppendRequest message)
     {
         if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
-            PeerCodec.Write(queue, message, SaveTurn);
+            PeerCodec.Write(queue, message, SnapshotPermit);
     }
 
     public void Send(int to, in AppendReply message)
@@ -82,8 +82,8 @@ internal abstract class PeerMessages
         if (QueueTo(to, PeerFrame.AppendReply) is { } queue)
         {
             // While there is a status to report, the leader must keep sending heartbeats to be answered.
-            PeerSigns signs = Signs;
-            PeerCodec.Write(queue, message with { IsQuiet = message.IsQuiet && signs == 0 }, Calendar, signs);
+            PeerStatusFlags signs = StatusFlags;
+            PeerCodec.Write(queue, message with { IsQuiet = message.IsQuiet && signs == 0 }, WallClock, signs);
         }
     }
 

@@ -11,7 +11,7 @@ public interface IPeerReceiver
 {
     /// <summary>Handles one frame, including its header. Its bytes are valid only during the call.</summary>
     /// <exception cref="FormatException">The frame is malformed or of an unknown kind.</exception>
-    void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch);
+    void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch);
 
     /// <summary>
     /// Completes when the receiver can take more frames. Nothing is read until then, which applies backpressure to the
@@ -25,12 +25,12 @@ public interface IPeerReceiver
 
 /// <summary>State that an incoming connection reuses for each of its frames.</summary>
 [Experimental(LowLevelApi.Id)]
-public sealed class PeerFrameScratch
+public sealed class PeerFrameContext
 {
     /// <summary>Storage for the decoded entries of an append.</summary>
     internal LogEntry[] Entries = new LogEntry[64];
 
-    internal PeerFrameScratch()
+    internal PeerFrameContext()
     {
     }
 
@@ -58,7 +58,7 @@ public static class PeerSession
     {
         TransportReader input = transport.Reader;
         input.ExpectFrames(MinCapacity, MaxReusedCapacity);
-        PeerFrameScratch scratch = new();
+        PeerFrameContext scratch = new();
         try
         {
             int needed;
@@ -87,7 +87,7 @@ public static class PeerSession
     }
 
     /// <summary>Dispatches the complete frames. Returns the length of the next one, or 0 if it is unknown.</summary>
-    private static int DispatchFrames(TransportReader input, int from, IPeerReceiver receiver, PeerFrameScratch scratch)
+    private static int DispatchFrames(TransportReader input, int from, IPeerReceiver receiver, PeerFrameContext scratch)
     {
         while (true)
         {

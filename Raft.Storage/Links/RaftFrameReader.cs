@@ -8,7 +8,7 @@ namespace Raft.Storage;
 /// </summary>
 public sealed class RaftFrameReader
 {
-    private readonly PeerFrameScratch _scratch = new();
+    private readonly PeerFrameContext _scratch = new();
 
     /// <summary>
     /// Returns the total length of the frame that starts at the first byte, or 0 if its header is incomplete.
@@ -29,6 +29,6 @@ public sealed class RaftFrameReader
             throw new FormatException("Not one whole frame.");
 
         ByteReader reader = PeerCodec.Open(frame);
-        PeerMessages.Hand(server, from, PeerCodec.Kind(frame.Span), ref reader, _scratch);
+        PeerMessages.Dispatch(server, from, PeerCodec.Kind(frame.Span), ref reader, _scratch);
     }
 }

@@ -23,7 +23,7 @@ public sealed class RaftFrameWriter(IBufferWriter<byte> destination)
     public void Write(in AppendRequest message) => PeerCodec.Write(_queue, message, saveTurn: 0);
 
     /// <inheritdoc cref="Write(in VoteRequest)"/>
-    public void Write(in AppendReply message) => PeerCodec.Write(_queue, message, time: 0, PeerSigns.None);
+    public void Write(in AppendReply message) => PeerCodec.Write(_queue, message, time: 0, PeerStatusFlags.None);
 
     /// <inheritdoc cref="Write(in VoteRequest)"/>
     public void Write(in SnapshotRequest message) => PeerCodec.Write(_queue, message);

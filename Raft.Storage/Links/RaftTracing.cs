@@ -12,7 +12,7 @@ namespace Raft.Storage.LowLevel;
 public sealed class RaftTracing(Func<RaftTrace> enabled, ILogger logger)
 {
     /// <summary>Whether a category is enabled.</summary>
-    public bool Shows(RaftTrace kind) => (enabled() & kind) != 0;
+    public bool IsEnabled(RaftTrace kind) => (enabled() & kind) != 0;
 
     /// <summary>Logs an interpolated string if its category is enabled.</summary>
     public void Write(RaftTrace kind, [InterpolatedStringHandlerArgument("", nameof(kind))] ref Line line)
@@ -30,7 +30,7 @@ public sealed class RaftTracing(Func<RaftTrace> enabled, ILogger logger)
         /// <summary>Called by the compiler.</summary>
         public Line(int literalLength, int formattedCount, RaftTracing tracing, RaftTrace kind, out bool isEnabled)
         {
-            IsEnabled = isEnabled = tracing.Shows(kind);
+            IsEnabled = isEnabled = tracing.IsEnabled(kind);
             _text = isEnabled
                 ? new DefaultInterpolatedStringHandler(literalLength, formattedCount, CultureInfo.InvariantCulture)
                 : default;

@@ -21,7 +21,7 @@ public interface ISendTarget
 /// <remarks>
 /// A connection's own writer allows one producer, and no writes during a flush, but consensus and the apply loop must
 /// never wait for a slow receiver. A second pipe as the queue would copy large replies, and take several times as long
-/// per flush. Callers enforce their limits through <see cref="Waiting"/>.
+/// per flush. Callers enforce their limits through <see cref="QueuedBytes"/>.
 /// </remarks>
 /// <param name="transport">The connection.</param>
 /// <param name="onFailure">Called after a failed send or allocation has closed the queue.</param>
@@ -29,7 +29,7 @@ public interface ISendTarget
 public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure) : IFrameQueue
 {
     /// <summary>
-    /// The largest single send, so that <see cref="Waiting"/> shows the progress of a slow receiver.
+    /// The largest single send, so that <see cref="QueuedBytes"/> shows the progress of a slow receiver.
     /// </summary>
     public const int BlockSize = 256 * 1024;
 
@@ -59,7 +59,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     private Completion? _emptied;
 
     /// <summary>The bytes appended and not yet sent.</summary>
-    public long Waiting => Volatile.Read(ref _waiting);
+    public long QueuedBytes => Volatile.Read(ref _waiting);
 
     /// <summary>The memory held in buffers, in bytes.</summary>
     public long Capacity => Volatile.Read(ref _capacity);
@@ -164,7 +164,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     }
 
     /// <summary>Completes when the queue is empty or closed.</summary>
-    public Task EmptiedAsync()
+    public Task WaitUntilEmptyAsync()
     {
         lock (_lock)
         {

@@ -10,7 +10,7 @@ namespace Raft.Storage.LowLevel;
 public interface IReplicaHost
 {
     /// <summary>
-    /// The timestamp for new entries, in Unix milliseconds. <see cref="PeerClocks.Agreed"/> of
+    /// The timestamp for new entries, in Unix milliseconds. <see cref="PeerClocks.MajorityTime"/> of
     /// <see cref="RaftReplica.Clocks"/> protects it from one wrong clock. Read by any thread.
     /// </summary>
     long EntryTime { get; }

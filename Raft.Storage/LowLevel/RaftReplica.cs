@@ -216,7 +216,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     /// <summary>Handles a frame from another member. Its bytes need to be valid only during the call.</summary>
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         // The link is not read until this returns. A socket loop usually defers the apply loop until it has read all.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();

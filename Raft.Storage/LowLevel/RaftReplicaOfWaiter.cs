@@ -122,7 +122,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <param name="reader">Identifies the read.</param>
     /// <param name="needsLeader">Whether to give up at once if no leader is known.</param>
     /// <returns>False if nothing was done, and no callback follows.</returns>
-    public bool TryRead(TWaiter reader, bool needsLeader = false) => Driver.CatchUp(reader, needsLeader);
+    public bool TryRead(TWaiter reader, bool needsLeader = false) => Driver.TryRead(reader, needsLeader);
 
     /// <summary>On the leader: runs a step that appends an entry, such as a change of the members.</summary>
     /// <returns>The result of <paramref name="append"/>. A callback follows only if it is accepted.</returns>
@@ -251,7 +251,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     {
         public IPeerLink? LinkTo(int nodeId) => null;
 
-        public void Adjust(ClusterConfiguration configuration, int self)
+        public void UpdateMembers(ClusterConfiguration configuration, int self)
         {
         }
 

@@ -10,10 +10,10 @@ internal interface INodeHost : IPeerReceiver
     ProtocolRange Protocol { get; }
 
     /// <summary>Admits or refuses a peer by its greeting.</summary>
-    NodeAnswer Judge(in Greeting greeting);
+    NodeAnswer Admit(in Greeting greeting);
 
     /// <summary>Handles a membership request.</summary>
-    Task<NodeAnswer> DecideAsync(MembershipQuestion question);
+    Task<NodeAnswer> DecideAsync(MembershipFrame question);
 
     /// <summary>Called when an admitted peer has connected.</summary>
     /// <param name="from">The peer.</param>

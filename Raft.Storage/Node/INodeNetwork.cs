@@ -13,17 +13,17 @@ internal interface INodeNetwork : IPeerLinks, IDisposable
     /// <summary>Records an inbound connection from an admitted peer.</summary>
     /// <param name="nodeId">The peer.</param>
     /// <param name="back">The send queue of that connection.</param>
-    void Welcome(int nodeId, SendQueue back);
+    void AddInbound(int nodeId, SendQueue back);
 
     /// <summary>Records the end of an inbound connection.</summary>
-    void Farewell(int nodeId, SendQueue back);
+    void RemoveInbound(int nodeId, SendQueue back);
 
     /// <summary>Whether a node has a connection to this one.</summary>
-    bool IsGuest(int nodeId);
+    bool HasInbound(int nodeId);
 
     /// <summary>Records the address that a connected node has announced.</summary>
-    void Locate(int nodeId, string address);
+    void SetAnnouncedAddress(int nodeId, string address);
 
     /// <summary>Closes the connections of nodes whose removal is committed.</summary>
-    void Drop(ClusterConfiguration committed);
+    void DisconnectRemoved(ClusterConfiguration committed);
 }

@@ -20,7 +20,7 @@ internal readonly record struct Greeting(string ClusterId, int From, int To, Pee
 /// </param>
 /// <param name="ClusterName">To join: the <see cref="RaftNodeOptions.ClusterName"/> of the new node.</param>
 /// <param name="Role">The role of a joining node, or the new role of a member.</param>
-internal readonly record struct MembershipQuestion(
+internal readonly record struct MembershipFrame(
     MembershipChange Change, string Text, int Number, string ClusterName = "", MemberRole Role = MemberRole.Voter);
 
 /// <summary>The result of a greeting or a membership request. The values are part of the wire format.</summary>
@@ -65,7 +65,7 @@ internal static class NodeCodec
 
     /// <summary>
     /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
-    /// <see cref="PeerFrame.Place"/>.
+    /// <see cref="PeerFrame.Address"/>.
     /// </summary>
     public const int HeadersVersion = 2;
 
@@ -79,7 +79,7 @@ internal static class NodeCodec
     public const int RolesVersion = 3;
 
     // The magic number "RFNODE01", which tells this protocol from others.
-    private const long Mark = 0x3130_4544_4F4E_4652;
+    private const long Magic = 0x3130_4544_4F4E_4652;
 
     public static void Write(IFrameQueue queue, in Greeting greeting)
     {
@@ -87,10 +87,10 @@ internal static class NodeCodec
         int length = PeerCodec.HeaderSize + 8 + 4 + 4 + cluster.Length;
         PeerFrame kind = greeting.Lane == PeerLane.Main ? PeerFrame.Greeting : PeerFrame.GreetingForLong;
         queue.Append(length, (Kind: kind, greeting.From, greeting.To, cluster), static (span, in g) =>
-            PeerCodec.Begin(span, g.Kind).Put(Mark).Put(g.From).Put(g.To).Put(g.cluster).End());
+            PeerCodec.Begin(span, g.Kind).Put(Magic).Put(g.From).Put(g.To).Put(g.cluster).End());
     }
 
-    public static void Write(IFrameQueue queue, in MembershipQuestion question)
+    public static void Write(IFrameQueue queue, in MembershipFrame question)
     {
         byte[] text = Encoding.UTF8.GetBytes(question.Text);
         byte[] name = Encoding.UTF8.GetBytes(question.ClusterName);
@@ -101,7 +101,7 @@ internal static class NodeCodec
         {
             queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (question, name, text),
                 static (span, in q) => PeerCodec.Begin(span, PeerFrame.ChangeRequest)
-                    .Put(Mark).Put((byte)q.question.Change).Put((byte)q.question.Role).Put(q.question.Number)
+                    .Put(Magic).Put((byte)q.question.Change).Put((byte)q.question.Role).Put(q.question.Number)
                     .Put(q.name.Length).Put(q.name).Put(q.text).End());
             return;
         }
@@ -110,13 +110,13 @@ internal static class NodeCodec
         {
             queue.Append(PeerCodec.HeaderSize + 8 + 4 + 4 + name.Length + text.Length, (question.Number, name, text),
                 static (span, in q) => PeerCodec.Begin(span, PeerFrame.NamedJoin)
-                    .Put(Mark).Put(q.Number).Put(q.name.Length).Put(q.name).Put(q.text).End());
+                    .Put(Magic).Put(q.Number).Put(q.name.Length).Put(q.name).Put(q.text).End());
             return;
         }
 
         int length = PeerCodec.HeaderSize + 8 + 1 + 4 + text.Length;
         queue.Append(length, (Joins: (byte)(joins ? 1 : 0), question.Number, text), static (span, in q) =>
-            PeerCodec.Begin(span, PeerFrame.Question).Put(Mark).Put(q.Joins).Put(q.Number).Put(q.text).End());
+            PeerCodec.Begin(span, PeerFrame.Question).Put(Magic).Put(q.Joins).Put(q.Number).Put(q.text).End());
     }
 
     /// <summary>Writes <see cref="PeerFrame.ProtocolSpoken"/> or <see cref="PeerFrame.ProtocolRequired"/>.</summary>
@@ -131,7 +131,7 @@ internal static class NodeCodec
     public static int ProtocolOf(byte[] firstFrame) => PeerCodec.Kind(firstFrame) switch
     {
         PeerFrame.ProtocolSpoken => PeerCodec.Open(firstFrame).Int(),
-        PeerFrame.Place => HeadersVersion,
+        PeerFrame.Address => HeadersVersion,
         _ => 0,
     };
 
@@ -149,25 +149,25 @@ internal static class NodeCodec
             PeerCodec.Begin(span, PeerFrame.ProposalTaken).Put(t.number).Put((byte)t.result).Put(t.id).End());
 
     /// <summary>Writes this node's address, which follows the handshake.</summary>
-    public static void WritePlace(IFrameQueue queue, string address)
+    public static void WriteAddress(IFrameQueue queue, string address)
     {
         byte[] text = Encoding.UTF8.GetBytes(address);
         queue.Append(PeerCodec.HeaderSize + text.Length, text, static (span, in t) =>
-            PeerCodec.Begin(span, PeerFrame.Place).Put(t).End());
+            PeerCodec.Begin(span, PeerFrame.Address).Put(t).End());
     }
 
-    public static string ReadPlace(ref ByteReader reader) => Text(ref reader);
+    public static string ReadAddress(ref ByteReader reader) => Text(ref reader);
 
     public static Greeting ReadGreeting(ref ByteReader reader, PeerLane lane)
     {
-        CheckMark(reader.Long());
+        CheckMagic(reader.Long());
         (int from, int to) = (reader.Int(), reader.Int());
         return new Greeting(Text(ref reader), from, to, lane);
     }
 
-    public static MembershipQuestion ReadQuestion(ref ByteReader reader, PeerFrame kind)
+    public static MembershipFrame ReadQuestion(ref ByteReader reader, PeerFrame kind)
     {
-        CheckMark(reader.Long());
+        CheckMagic(reader.Long());
         (MembershipChange change, MemberRole role) = kind switch
         {
             PeerFrame.ChangeRequest => ((MembershipChange)reader.Byte(), (MemberRole)reader.Byte()),
@@ -182,7 +182,7 @@ internal static class NodeCodec
 
         int number = reader.Int();
         string name = kind == PeerFrame.Question ? "" : Encoding.UTF8.GetString(reader.Take(reader.Count(1)));
-        return new MembershipQuestion(change, Text(ref reader), number, name, role);
+        return new MembershipFrame(change, Text(ref reader), number, name, role);
     }
 
     public static NodeAnswer ReadAnswer(ref ByteReader reader)
@@ -193,9 +193,9 @@ internal static class NodeCodec
 
     private static string Text(ref ByteReader reader) => Encoding.UTF8.GetString(reader.Rest().Span);
 
-    private static void CheckMark(long mark)
+    private static void CheckMagic(long mark)
     {
-        if (mark != Mark)
+        if (mark != Magic)
             throw new FormatException("It is not a RaftNode, or one of another version.");
     }
 }

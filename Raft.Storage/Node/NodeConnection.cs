@@ -20,7 +20,7 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
     public Task FlushAsync(CancellationToken cancellation)
     {
         Queue.Flush();
-        return Queue.EmptiedAsync().WaitAsync(cancellation);
+        return Queue.WaitUntilEmptyAsync().WaitAsync(cancellation);
     }
 
     /// <summary>Sends the queued frames, and reads the reply.</summary>

@@ -4,19 +4,19 @@ namespace Raft.Storage;
 
 /// <summary>
 /// The outbound side of the <see cref="RaftNode{TResult}"/> handshake: opens links to members, and sends single
-/// membership requests. <see cref="NodeReception"/> is the inbound side.
+/// membership requests. <see cref="NodeAcceptor"/> is the inbound side.
 /// </summary>
 internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transport, INodeHost host) : IPeerHost
 {
     public TimeSpan ReconnectInterval { get; } = TimeSpan.FromMilliseconds(100);
 
-    public IReadOnlyList<string> NamedAddresses => options.Members;
+    public IReadOnlyList<string> SeedAddresses => options.Members;
 
     public string OwnAddress => options.Address;
 
     public bool HasLanes(int version) => version >= NodeCodec.HeadersVersion;
 
-    public void Retire() => host.Removed();
+    public void OnRemoved() => host.Removed();
 
     public async Task<PeerConnection> ConnectAsync(
         int nodeId, string address, PeerLane lane, CancellationToken cancellation)
@@ -28,7 +28,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         {
             (string clusterId, int self) = host.Identity;
             NodeCodec.Write(connection.Queue, new Greeting(clusterId, self, nodeId, lane));
-            NodeAnswer answer = await connection.ReadReplyAsync(PeerFrame.Welcome, limit.Token).ConfigureAwait(false);
+            NodeAnswer answer = await connection.ReadReplyAsync(PeerFrame.GreetingReply, limit.Token).ConfigureAwait(false);
             if (answer.Reply != NodeReply.Done)
             {
                 throw answer.Reply == NodeReply.Removed
@@ -48,7 +48,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
 
             if (common >= NodeCodec.HeadersVersion)
             {
-                NodeCodec.WritePlace(connection.Queue, options.Address);
+                NodeCodec.WriteAddress(connection.Queue, options.Address);
                 await connection.FlushAsync(limit.Token).ConfigureAwait(false);
             }
 
@@ -68,7 +68,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
     /// <param name="cancellation">Abandons the request.</param>
     /// <exception cref="IOException">There is no reply, or the peer is not a node.</exception>
     public async Task<NodeAnswer> AskAsync(
-        string address, MembershipQuestion question, Action sending, CancellationToken cancellation)
+        string address, MembershipFrame question, Action sending, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(NodeConnection.HandshakeTimeout(options));

@@ -11,7 +11,7 @@ internal static class NodeGate
     public static string Occupied(int nodeId) => $"node {nodeId} is there";
 
     /// <summary>Decides whether a peer may keep its connection.</summary>
-    public static NodeAnswer Judge(in Greeting greeting, NodeMember member)
+    public static NodeAnswer Admit(in Greeting greeting, NodeMember member)
     {
         (string clusterId, int nodeId) = member.Identity;
         if (clusterId.Length == 0)
@@ -24,7 +24,7 @@ internal static class NodeGate
         if (nodeId != greeting.To || nodeId == from)
             return new NodeAnswer(NodeReply.Refused, Occupied(nodeId));
 
-        return member.Look(server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), false)
+        return member.Inspect(server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), false)
             ? new NodeAnswer(NodeReply.Removed)
             : new NodeAnswer(NodeReply.Done, Number: member.Protocol.Spoken);
     }

@@ -11,7 +11,7 @@ internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
     // The marker of a proposal header: 16 bytes that no program writes by chance.
-    private static readonly byte[] NameMark =
+    private static readonly byte[] ProposalMarker =
         [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
 
     private readonly RaftNodeOptions _options;
@@ -22,7 +22,7 @@ internal sealed class NodeMember
     private readonly ClusterProtocol _protocol;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isMember;
-    private volatile bool _isOver;
+    private volatile bool _isStopped;
 
     /// <param name="options">The node's settings.</param>
     /// <param name="connect">Creates its network.</param>
@@ -42,7 +42,7 @@ internal sealed class NodeMember
         _network = connect(this, tracing);
         ReplicaOptions settings = new()
         {
-            ProposalHeader = new ProposalHeader(NameMark),
+            ProposalHeader = new ProposalHeader(ProposalMarker),
             ConfigureLog = options.ConfigureLog,
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
@@ -55,8 +55,8 @@ internal sealed class NodeMember
         };
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
         Replica.Scrubber.Interval = options.ScrubInterval;
-        Replica.Housekeeping += server => _protocol!.Update(server, IsGathering);
-        Replica.StateChanged += _ => UpdateOffice();
+        Replica.Housekeeping += server => _protocol!.Update(server, IsBootstrapping);
+        Replica.StateChanged += _ => UpdateLeadership();
         _driver = Replica.Driver;
         _protocol = new ClusterProtocol(options.Version, _network, logger);
     }
@@ -64,25 +64,25 @@ internal sealed class NodeMember
     public RaftReplica<Request> Replica { get; }
 
     /// <summary>Answers other nodes' requests about membership. Set before the node listens.</summary>
-    public Func<MembershipQuestion, Task<NodeAnswer>>? QuestionHandler { get; set; }
+    public Func<MembershipFrame, Task<NodeAnswer>>? QuestionHandler { get; set; }
 
     public ProtocolRange Protocol => _protocol.Range;
 
     /// <summary>Whether a node of an older release is known to rule out <see cref="TokenEntry.Escape"/>.</summary>
     public bool ForbidsEscapes => !_protocol.AllowsEscapes
-        && Look(server => _protocol.IsHeldBack(server.Configuration), false);
+        && Inspect(server => _protocol.IsHeldBack(server.Configuration), false);
 
     /// <summary>Whether another node has reported that this one is no longer a member.</summary>
     public bool WasRemoved { get; private set; }
 
     /// <summary>Signals when this node begins and ceases to lead.</summary>
-    public Office Office { get; } = new();
+    public LeadershipSignal Leadership { get; } = new();
 
     /// <summary>Completes when the node has stopped; faulted if it failed.</summary>
     public Task Ended => _ended.Task;
 
     /// <summary>Role, term and leader as of the last change. Any thread.</summary>
-    public RaftChange State => _isOver
+    public RaftChange State => _isStopped
         ? _driver.State with { Role = RaftRole.Follower, Leader = 0, Reason = "has stopped" } : _driver.State;
 
     public (string ClusterId, int NodeId) Identity =>
@@ -93,18 +93,18 @@ internal sealed class NodeMember
     /// Whether a new cluster still waits for some of its initial members. It accepts no proposal meanwhile, because
     /// that would be acknowledged with a single copy on disk.
     /// </summary>
-    public bool IsGathering
+    public bool IsBootstrapping
     {
         get;
         set
         {
             field = value;
-            UpdateOffice();
+            UpdateLeadership();
         }
     }
 
     /// <summary>The wall clock that entries are stamped with, in milliseconds since the Unix epoch.</summary>
-    public long Time => Replica.Clocks.Agreed;
+    public long Time => Replica.Clocks.MajorityTime;
 
     /// <summary>Whether this node has requested its own removal.</summary>
     public bool IsLeaving { get; set; }
@@ -126,7 +126,7 @@ internal sealed class NodeMember
         RaftSnapshot? snapshot = Replica.Snapshots.LoadLatest();
         RaftOptions options = _options.Raft with
         {
-            MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.NameSize + TokenEntry.HeaderSize,
+            MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.HeaderSize + TokenEntry.HeaderSize,
         };
         _isMember = true; // only now may others connect, but before Raft dials them
         Replica.Start(options, snapshot);
@@ -136,7 +136,7 @@ internal sealed class NodeMember
     public void Step(Action<RaftServer> input) => Replica.Step(input);
 
     /// <inheritdoc cref="RaftReplica.Read{T}(Func{RaftServer, T}, T)"/>
-    public T Look<T>(Func<RaftServer, T> look, T otherwise) => Replica.Read(look, otherwise);
+    public T Inspect<T>(Func<RaftServer, T> look, T otherwise) => Replica.Read(look, otherwise);
 
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within a step,
@@ -148,11 +148,11 @@ internal sealed class NodeMember
     public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
         TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
         : server.NeedsSnapshot ? ProposeResult.NotLeader // it could not learn the result, so the request waits
-        : _protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload) ? Take(server, payload, request)
+        : _protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload) ? AppendOrForward(server, payload, request)
         : ProposeResult.NotLeader;
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
-    public void UpdateProtocol() => Step(server => _protocol.Update(server, IsGathering));
+    public void UpdateProtocol() => Step(server => _protocol.Update(server, IsBootstrapping));
 
     /// <summary>Dequeues all reads, and requests one confirmation for them. Called within a step.</summary>
     public void Read(RaftServer server, Queue<Request> reads)
@@ -169,10 +169,10 @@ internal sealed class NodeMember
     {
         lock (_driver.Steps.Lock)
         {
-            _isOver = true;
+            _isStopped = true;
             Replica.Stop();
             _network.Dispose();
-            UpdateOffice();
+            UpdateLeadership();
         }
 
         if (exception is null)
@@ -189,12 +189,12 @@ internal sealed class NodeMember
     public void Dispose()
     {
         Fail(null);
-        Office.Dispose();
+        Leadership.Dispose();
     }
 
     TimeSpan IReplicaHost.TickInterval => _options.Raft.HeartbeatInterval / 4;
 
-    long IReplicaHost.EntryTime => Replica.Clocks.Agreed;
+    long IReplicaHost.EntryTime => Replica.Clocks.MajorityTime;
 
     TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 
@@ -202,7 +202,7 @@ internal sealed class NodeMember
     {
         _loop.Enqueue(new StateMachineWork(entry, id, waiter));
         if (entry.Type == EntryType.Configuration)
-            _network.Drop(ClusterConfiguration.Decode(entry.Payload.Span));
+            _network.DisconnectRemoved(ClusterConfiguration.Decode(entry.Payload.Span));
     }
 
     void IReplicaHost<Request>.OnReadConfirmed(in Request reader) => _loop.Enqueue(StateMachineWork.Read(reader));
@@ -222,13 +222,13 @@ internal sealed class NodeMember
             waiter.Lose();
     }
 
-    bool IFrameHandler.TryTake(
-        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameScratch scratch)
+    bool IFrameHandler.TryHandle(
+        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameContext scratch)
     {
         switch (kind)
         {
-            case PeerFrame.Place:
-                _network.Locate(from, NodeCodec.ReadPlace(ref reader));
+            case PeerFrame.Address:
+                _network.SetAnnouncedAddress(from, NodeCodec.ReadAddress(ref reader));
                 return true;
             case PeerFrame.ProtocolSpoken:
                 return true; // checked when the connection was accepted
@@ -254,13 +254,13 @@ internal sealed class NodeMember
         Admit(payload.Length);
 
     ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
-        IsGathering ? ProposalRefusal.Deferred : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
+        IsBootstrapping ? ProposalRefusal.Deferred : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
 
-    public NodeAnswer Judge(in Greeting greeting) => NodeGate.Judge(greeting, this);
+    public NodeAnswer Admit(in Greeting greeting) => NodeGate.Admit(greeting, this);
 
-    public Task<NodeAnswer> DecideAsync(MembershipQuestion question) => QuestionHandler!(question);
+    public Task<NodeAnswer> DecideAsync(MembershipFrame question) => QuestionHandler!(question);
 
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
         Replica.Receive(from, frame, scratch);
 
     public void Connected(int from, SendQueue back)
@@ -268,15 +268,15 @@ internal sealed class NodeMember
         _logger.LogInformation("Node {NodeId} has connected", from);
         lock (_driver.Steps.Lock)
         {
-            if (!_isOver)
-                _network.Welcome(from, back);
+            if (!_isStopped)
+                _network.AddInbound(from, back);
         }
     }
 
     public void Disconnected(int from, SendQueue back)
     {
         lock (_driver.Steps.Lock)
-            _network.Farewell(from, back);
+            _network.RemoveInbound(from, back);
 
         Replica.Disconnected(from);
     }
@@ -284,7 +284,7 @@ internal sealed class NodeMember
     /// <summary>An outbound connection has ended. That counts only if the peer has no inbound one.</summary>
     void IPeerReceiver.Disconnected(int from)
     {
-        if (!_network.IsGuest(from))
+        if (!_network.HasInbound(from))
             Replica.Disconnected(from);
     }
 
@@ -295,13 +295,13 @@ internal sealed class NodeMember
             + "cluster. To join again it needs an empty directory."));
     }
 
-    private ProposeResult Take(RaftServer server, byte[] payload, Request request)
+    private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)
     {
         bool goesBehindOthers = _driver.Forwarding.IsAny;
         if (!goesBehindOthers)
         {
             // The driver strips one proposal id header per entry, so a payload that looks like one needs its own.
-            byte[] entry = payload.AsSpan().StartsWith(NameMark) ? _driver.Named(payload) : payload;
+            byte[] entry = payload.AsSpan().StartsWith(ProposalMarker) ? _driver.WithHeader(payload) : payload;
             ProposeResult result = Append(server, entry, out EntryId id);
             if (result == ProposeResult.Accepted)
             {
@@ -316,7 +316,7 @@ internal sealed class NodeMember
         if (Replica.ForwardedBytes > _options.Raft.MaxUncommittedBytes)
             return ProposeResult.Overloaded;
 
-        Replica.Forward(_driver.Named(payload), request);
+        Replica.Forward(_driver.WithHeader(payload), request);
         return ProposeResult.Accepted;
     }
 
@@ -352,9 +352,9 @@ internal sealed class NodeMember
     }
 
     /// <summary>The admission check for every proposal.</summary>
-    private ProposalRefusal Admit(int length) => IsGathering ? ProposalRefusal.Deferred
+    private ProposalRefusal Admit(int length) => IsBootstrapping ? ProposalRefusal.Deferred
         : Replica.Disk.HasSpaceFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
 
-    private void UpdateOffice() =>
-        Office.Update(State.Role == RaftRole.Leader && !IsGathering ? State.Term : 0);
+    private void UpdateLeadership() =>
+        Leadership.Update(State.Role == RaftRole.Leader && !IsBootstrapping ? State.Term : 0);
 }

@@ -37,7 +37,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     /// <summary>Derived from the replica: a RaftNode without a cluster is always looking for one.</summary>
     public MembershipPhase Phase
     {
-        get => !_member.Replica.IsStarted || _member.IsGathering ? MembershipPhase.Joining
+        get => !_member.Replica.IsStarted || _member.IsBootstrapping ? MembershipPhase.Joining
             : _member.Replica.Loop.IsInstallingSnapshot || _member.Replica.Digests.IsDiverged ? MembershipPhase.Loading
             : MembershipPhase.Member;
         set => _ = value;
@@ -185,7 +185,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         _member.Step(_ =>
         {
             Files.Founded();
-            _member.IsGathering = false;
+            _member.IsBootstrapping = false;
         });
     }
 
@@ -194,7 +194,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     {
         long deadline = Platform.TickCount + (long)Cluster.Options.RequestTimeout.TotalMilliseconds;
         ProposalFate? fate;
-        while ((fate = _member.Look(FateOf, ProposalFate.Unknown)) is null && Platform.TickCount < deadline)
+        while ((fate = _member.Inspect(FateOf, ProposalFate.Unknown)) is null && Platform.TickCount < deadline)
             await Platform.Delay(CommitPollInterval).ConfigureAwait(false);
 
         done(fate ?? ProposalFate.Unknown);

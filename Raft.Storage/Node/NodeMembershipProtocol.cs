@@ -19,7 +19,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     // The reply for a change that is appended but not committed. It is on the wire and never changes.
     private const string InDoubt = "the members are being changed";
 
-    private static readonly MembershipQuestion StateRequest = new(MembershipChange.Remove, "", 0);
+    private static readonly MembershipFrame StateRequest = new(MembershipChange.Remove, "", 0);
 
     public bool CanRequestMove => false;
 
@@ -70,7 +70,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     public async Task<MembershipReply> SendAsync(
         string address, MembershipRequest request, CancellationToken cancellationToken)
     {
-        MembershipQuestion question = request.Change == MembershipChange.Join
+        MembershipFrame question = request.Change == MembershipChange.Join
             ? new(request.Change, request.Address, member.Protocol.Spoken, request.ClusterName, request.Role)
             : new(request.Change, member.Identity.ClusterId, request.NodeId, Role: request.Role);
         bool wasSent = false;
@@ -94,7 +94,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     }
 
     /// <summary>Answers another node's request.</summary>
-    public async Task<NodeAnswer> AnswerAsync(MembershipQuestion question)
+    public async Task<NodeAnswer> AnswerAsync(MembershipFrame question)
     {
         if (question == StateRequest)
         {
@@ -120,13 +120,13 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             MembershipStatus.Retry => new(NodeReply.Later, reply.Text),
             MembershipStatus.InDoubt => new(NodeReply.Later, InDoubt),
             MembershipStatus.NoSuchMember =>
-                member.Look(server => AnswerForUnknown(server, question), new(NodeReply.Later)),
+                member.Inspect(server => AnswerForUnknown(server, question), new(NodeReply.Later)),
             _ => new(NodeReply.Refused, reply.Text),
         };
     }
 
     /// <summary>A repeated removal succeeds once the first one is committed.</summary>
-    private static NodeAnswer AnswerForUnknown(RaftServer server, MembershipQuestion question)
+    private static NodeAnswer AnswerForUnknown(RaftServer server, MembershipFrame question)
     {
         int id = question.Number;
         return !server.Configuration.UsedIds.Contains(id) ? new(NodeReply.Refused, $"there never was a node {id}")
@@ -136,7 +136,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     }
 
     /// <summary>The answer to a request that is meant for another cluster or release; otherwise null.</summary>
-    private NodeAnswer? Screen(in MembershipQuestion question)
+    private NodeAnswer? Screen(in MembershipFrame question)
     {
         string clusterId = member.Identity.ClusterId;
         ProtocolRange protocol = member.Protocol;
@@ -169,7 +169,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     }
 
     private async Task<NodeAnswer> AskAsync(
-        string address, MembershipQuestion question, Action sending, CancellationToken cancellation)
+        string address, MembershipFrame question, Action sending, CancellationToken cancellation)
     {
         try
         {

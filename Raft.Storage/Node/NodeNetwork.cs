@@ -7,14 +7,14 @@ namespace Raft.Storage;
 internal sealed class NodeNetwork : INodeNetwork
 {
     private readonly PeerMesh _mesh;
-    private readonly NodeReception _reception;
+    private readonly NodeAcceptor _reception;
 
     public NodeNetwork(RaftNodeOptions options, INodeHost host, RaftTracing tracing, ILogger logger)
     {
         INodeTransport transport = options.Transport?.ForNode() ?? new TcpNodeTransport(options);
         Dialer = new NodeDialer(options, transport, host);
         _mesh = new PeerMesh(Dialer, tracing, logger);
-        _reception = new NodeReception(transport, NodeConnection.HandshakeTimeout(options), host, logger);
+        _reception = new NodeAcceptor(transport, NodeConnection.HandshakeTimeout(options), host, logger);
     }
 
     /// <summary>Sends membership requests to other nodes.</summary>
@@ -22,7 +22,7 @@ internal sealed class NodeNetwork : INodeNetwork
 
     public PeerMesh Mesh => _mesh;
 
-    public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { IsReached: true } link ? link.Version : 0;
+    public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { HasOutbound: true } link ? link.Version : 0;
 
     /// <summary>Starts listening.</summary>
     /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>
@@ -30,19 +30,19 @@ internal sealed class NodeNetwork : INodeNetwork
 
     public IPeerLink? LinkTo(int nodeId) => _mesh.LinkTo(nodeId);
 
-    public void Adjust(ClusterConfiguration configuration, int self) => _mesh.Adjust(configuration, self);
+    public void UpdateMembers(ClusterConfiguration configuration, int self) => _mesh.UpdateMembers(configuration, self);
 
     public void Flush() => _mesh.Flush();
 
-    public void Welcome(int nodeId, SendQueue back) => _mesh.AddInbound(nodeId, address: null, back);
+    public void AddInbound(int nodeId, SendQueue back) => _mesh.AddInbound(nodeId, address: null, back);
 
-    public void Farewell(int nodeId, SendQueue back) => _mesh.RemoveInbound(nodeId, back);
+    public void RemoveInbound(int nodeId, SendQueue back) => _mesh.RemoveInbound(nodeId, back);
 
-    public bool IsGuest(int nodeId) => _mesh.HasInbound(nodeId);
+    public bool HasInbound(int nodeId) => _mesh.HasInbound(nodeId);
 
-    public void Locate(int nodeId, string address) => _mesh.SetAnnouncedAddress(nodeId, address);
+    public void SetAnnouncedAddress(int nodeId, string address) => _mesh.SetAnnouncedAddress(nodeId, address);
 
-    public void Drop(ClusterConfiguration committed) => _reception.Drop(committed);
+    public void DisconnectRemoved(ClusterConfiguration committed) => _reception.DisconnectRemoved(committed);
 
     public void Dispose()
     {

@@ -23,7 +23,7 @@ public static class RaftNode
         ArgumentNullException.ThrowIfNull(stateMachine);
         options.Validate();
         if (options.Disk is null)
-            Rehearsal<TResult>.Begin();
+            JitWarmUp<TResult>.Begin();
 
         RaftNode<TResult> node = new(options, stateMachine);
         try
@@ -141,12 +141,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     /// <summary>The members as this node knows them; empty until it belongs to a cluster.</summary>
     public IReadOnlyList<Member> Members =>
-        _member.Look(server => server.Configuration, ClusterConfiguration.Empty).Members;
+        _member.Inspect(server => server.Configuration, ClusterConfiguration.Empty).Members;
 
     /// <summary>
     /// Role, term, log indexes and members; null before the node has joined and after it has stopped.
     /// </summary>
-    public RaftStatus? Status => _member.Look<RaftStatus?>(server => server.Status(), null);
+    public RaftStatus? Status => _member.Inspect<RaftStatus?>(server => server.Status(), null);
 
     internal NodeMember Member => _member;
 
@@ -229,8 +229,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">This node has stopped.</exception>
     public async Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken = default)
     {
-        EnsureRuns();
-        Task<RaftLeadership> taken = _member.Office.Taken;
+        EnsureRunning();
+        Task<RaftLeadership> taken = _member.Leadership.Leadership;
         await Task.WhenAny(taken, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
         return Completion.IsCompleted ? throw Stopped() : await taken.ConfigureAwait(false);
     }
@@ -241,9 +241,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// this node has stopped.</exception>
     public async Task HandOverAsync(CancellationToken cancellationToken = default)
     {
-        EnsureRuns();
+        EnsureRunning();
         _requests.Submit(); // earlier proposals are appended before the transfer blocks the log
-        using Patience patience = new(_options, cancellationToken);
+        using Deadline patience = new(_options, cancellationToken);
         do
         {
             if (!IsLeader)
@@ -296,7 +296,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time.</exception>
     public async Task LeaveAsync(CancellationToken cancellationToken = default)
     {
-        EnsureRuns();
+        EnsureRunning();
         _member.IsLeaving = true;
         try
         {
@@ -332,7 +332,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task RecoverAloneAsync(CancellationToken cancellationToken = default)
     {
         EnsureHasState();
-        using Patience patience = new(_options, cancellationToken);
+        using Deadline patience = new(_options, cancellationToken);
         bool isMember = false;
         do
         {
@@ -581,7 +581,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>Sends a request to the leader until it is settled, or the timeout has passed.</summary>
     private async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
     {
-        EnsureRuns();
+        EnsureRunning();
 
         // The member concerned is asked last, because it may be down.
         string[] members = [.. Members.OrderBy(member => member.Id == request.NodeId).Select(member => member.Address)];
@@ -593,7 +593,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
         try
         {
-            using Patience patience = new(_options, ended.Token);
+            using Deadline patience = new(_options, ended.Token);
             if (members.Length > 0)
             {
                 await patience.WaitAsync(async limit =>
@@ -622,7 +622,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         ReplicaFiles files = _member.Replica.Files!;
         _member.Replica.OpenLog().Statistics.Measured = _meter.Synced;
-        _member.IsGathering = files.Identity.IsFounding;
+        _member.IsBootstrapping = files.Identity.IsFounding;
         _member.Start();
         _logger.LogInformation(
             "Node {NodeId} of cluster {ClusterId} at {Address} runs",
@@ -639,12 +639,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
-    private async Task<bool> MayRetryAsync(Patience patience) =>
-        !Completion.IsCompleted && await patience.RestAsync(RetryPause).ConfigureAwait(false)
+    private async Task<bool> MayRetryAsync(Deadline patience) =>
+        !Completion.IsCompleted && await patience.DelayAsync(RetryPause).ConfigureAwait(false)
         && !Completion.IsCompleted;
 
     /// <summary>Checked only when a call begins: a pending call never gets an ObjectDisposedException.</summary>
-    private void EnsureRuns()
+    private void EnsureRunning()
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
         if (!Called.IsCompleted)
@@ -654,10 +654,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             throw Stopped();
     }
 
-    /// <summary>As <see cref="EnsureRuns"/>, for a call that needs the replicated state.</summary>
+    /// <summary>As <see cref="EnsureRunning"/>, for a call that needs the replicated state.</summary>
     private void EnsureHasState()
     {
-        EnsureRuns();
+        EnsureRunning();
         if (_options.Role == MemberRole.Witness)
             throw new RaftUnavailableException("This node is a witness and has no data: call another node.");
     }

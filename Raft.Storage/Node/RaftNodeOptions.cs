@@ -173,8 +173,8 @@ public sealed record RaftNodeOptions
     /// <summary>Lets a simulator adjust the settings of the log.</summary>
     internal Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
 
-    /// <summary>Whether the node runs only to warm up the JIT compiler: see <see cref="Rehearsal{TResult}"/>.</summary>
-    internal bool IsRehearsal { get; init; }
+    /// <summary>Whether the node runs only to warm up the JIT compiler: see <see cref="JitWarmUp{TResult}"/>.</summary>
+    internal bool IsWarmUp { get; init; }
 
     /// <summary>Is shown each entry before the state machine applies it.</summary>
     internal Action<LogEntry>? EntryObserver { get; init; }

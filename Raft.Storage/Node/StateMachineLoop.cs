@@ -218,7 +218,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
 
         SetApplied(entry.Id, entry.Time);
-        _watchers.Tell(proper, result);
+        _watchers.Publish(proper, result);
         waiter?.Complete(result);
     }
 }

@@ -38,7 +38,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
     }
 
     /// <summary>Publishes an entry. Called on the apply loop.</summary>
-    public void Tell(in LogEntry entry, TResult result)
+    public void Publish(in LogEntry entry, TResult result)
     {
         WeakReference<Subscription>[] subscriptions = _subscriptions;
         if (subscriptions.Length == 0)

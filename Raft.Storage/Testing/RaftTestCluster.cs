@@ -194,13 +194,13 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
 
     /// <summary>A failed node counts too, so that the test can inspect its Completion.</summary>
     private bool HasJoined(int node) => this[node].Completion.IsCompleted
-        || (this[node] is { Member.IsGathering: false, Status: { Leader: not 0 } status }
+        || (this[node] is { Member.IsBootstrapping: false, Status: { Leader: not 0 } status }
             && _options[node].Members.Append(_options[node].Address).All(
                 address => status.Configuration.Members.Any(member => member.Address == address && member.HasItsRole())));
 
     private bool HasMajority(int node)
     {
-        if (_nodes[node] is not { Member.IsGathering: false, Status: { Role: RaftRole.Leader } status } leader)
+        if (_nodes[node] is not { Member.IsBootstrapping: false, Status: { Role: RaftRole.Leader } status } leader)
             return false;
 
         int[] voters = [.. status.Configuration.Members.Where(member => member.IsVoter).Select(member => member.Id)];

@@ -11,12 +11,12 @@ namespace Redis.Server.Tests.Applications;
 /// </summary>
 internal static class ApplicationScript
 {
-    /// <exception cref="MissingException">A dependency is not installed.</exception>
+    /// <exception cref="MissingDependencyException">A dependency is not installed.</exception>
     public static async Task<Application> StartAsync(string name, string interpreter, string script,
         params string[] arguments)
     {
         if (Interpreter(interpreter) is not { } program)
-            throw new MissingException($"{interpreter} is not installed.");
+            throw new MissingDependencyException($"{interpreter} is not installed.");
         string path = Path.Combine(TestContext.CurrentContext.TestDirectory, "Applications", script);
         Process process = Process.Start(new ProcessStartInfo(program, [path, .. arguments])
         {
@@ -31,7 +31,7 @@ internal static class ApplicationScript
         if (first != "ready")
         {
             application.Dispose();
-            throw first.StartsWith("missing ", StringComparison.Ordinal) ? new MissingException(first[8..])
+            throw first.StartsWith("missing ", StringComparison.Ordinal) ? new MissingDependencyException(first[8..])
                 : new InvalidOperationException($"{name} said {first}");
         }
 

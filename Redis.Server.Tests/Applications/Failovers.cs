@@ -25,7 +25,7 @@ internal abstract class Failovers(int kills, params string[] options)
     protected abstract IReadOnlyDictionary<string, Starter> Applications { get; }
 
     /// <summary>Whether the node behind the load balancer is never the one that is killed.</summary>
-    protected virtual bool SparesTheirNode => false;
+    protected virtual bool SparesClientNode => false;
 
     [OneTimeSetUp]
     public async Task RunAsync()
@@ -41,7 +41,7 @@ internal abstract class Failovers(int kills, params string[] options)
             for (int i = 0; i < _kills; i++)
             {
                 TestNode leader = await cluster.LeaderAsync();
-                if (SparesTheirNode && balancer.Target == leader.Port)
+                if (SparesClientNode && balancer.Target == leader.Port)
                 {
                     Assert.That(await leader.AskAsync("RAFT.TRANSFER_LEADER"), Is.EqualTo("+OK"));
                     leader = await cluster.LeaderAsync();
@@ -80,12 +80,12 @@ internal abstract class Failovers(int kills, params string[] options)
         if (!IsChosen(name))
             Assert.Ignore("Others were chosen.");
         Course course = await _courses[name];
-        if (course.Failure is MissingException missing)
+        if (course.Failure is MissingDependencyException missing)
             Assert.Ignore(missing.Message);
         if (course.Failure is { } failure)
             throw new InvalidOperationException(failure.Message, failure);
         Assert.That(course.Gaps, Has.Count.EqualTo(_kills));
-        if (SparesTheirNode)
+        if (SparesClientNode)
             Assert.That(course.Application!.Repeated, Is.Zero, "done twice");
         Assert.That(course.Lost, Is.LessThanOrEqualTo((long)mayLose * _kills), "acknowledged, and never done");
         double[] gaps = [.. course.Gaps.Order().Select(gap => gap.TotalSeconds)];

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Applications;
 /// </summary>
 [Category("Long")]
 [TestFixture]
-internal sealed class SentinelClientTests() : Failovers(kills: 3, "--sentinel-port", TestNode.ItsSecondPort)
+internal sealed class SentinelClientTests() : Failovers(kills: 3, "--sentinel-port", TestNode.SecondPortPlaceholder)
 {
     protected override IReadOnlyDictionary<string, Starter> Applications { get; } = new Dictionary<string, Starter>
     {

@@ -41,11 +41,11 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
         try
         {
             Answer answer = Answer.Of(await _connection!.PipelineAsync(requests).WaitAsync(Patience));
-            bool isSentOn = answer.Fate == Fate.Failed && !_isWatching
+            bool isSentOn = answer.Fate == RequestOutcome.Failed && !_isWatching
                 && answer.Last.AsString.StartsWith("ASK ", StringComparison.Ordinal)
                 && (requests.Length == 1 || requests[0].Name == "multi");
             _isWatching = requests[0].Name == "watch";
-            if (answer.Fate != Fate.Done)
+            if (answer.Fate != RequestOutcome.Done)
             {
                 refused(_port, answer.Last.AsString);
                 TurnElsewhere(answer.Last.AsString); // which also ends a WATCH whose transaction will not come
@@ -64,10 +64,10 @@ internal sealed class ChaosClient(ChaosGroups groups, Random random, int number,
     public Task<Answer> AskAsync(params string[] words) => AskAsync(new Request(words));
 
     /// <summary>Sends the next request on the same connection as the last one, which was answered.</summary>
-    public void Stay() => _requestsLeft = Math.Max(_requestsLeft, 1);
+    public void KeepConnection() => _requestsLeft = Math.Max(_requestsLeft, 1);
 
     /// <summary>Sends the next request on another connection.</summary>
-    public void Leave() => Disconnect();
+    public void DropConnection() => Disconnect();
 
     public void Dispose() => Disconnect();
 

@@ -77,7 +77,7 @@ internal sealed class ChaosCluster : IDisposable
     /// <summary>
     /// Replaces all machines with the same number of new ones, at other addresses, started from a snapshot.
     /// </summary>
-    public Task BeginAgainAsync(byte[] snapshot)
+    public Task RestoreFromSnapshotAsync(byte[] snapshot)
     {
         int nodes = Members.Count;
         foreach (ChaosNode node in Nodes)
@@ -99,7 +99,7 @@ internal sealed class ChaosCluster : IDisposable
             ChaosNode node = new(number, Network, _root, _hasDisks,
                 ["--raft.follower-proxy", answers ? "yes" : "no", "--enable-debug-command", "local",
                     .. _options, .. options])
-            { AnswersClients = answers, Printed = line => Journal?.Note($"node {number} logs: {line}") };
+            { ProxiesRequests = answers, Printed = line => Journal?.Note($"node {number} logs: {line}") };
             _all.Add(node);
             return node;
         }
@@ -165,7 +165,7 @@ internal sealed class ChaosCluster : IDisposable
             ? leader : null);
 
     /// <summary>Whether a member is healthy: it is running and can reach a majority that is also running.</summary>
-    public bool IsWell(ChaosNode node)
+    public bool IsHealthy(ChaosNode node)
     {
         IReadOnlyList<ChaosNode> members = Members;
         return Runs(node) && members.Count(other => other == node || (Runs(other)

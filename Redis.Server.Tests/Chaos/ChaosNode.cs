@@ -4,7 +4,7 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// A node behind a proxy. A fault that stops it holds its <see cref="Life"/> until it is restarted or permanently
+/// A node behind a proxy. A fault that stops it holds its <see cref="LifecycleLock"/> until it is restarted or permanently
 /// removed.
 /// </summary>
 internal sealed class ChaosNode : IDisposable
@@ -37,12 +37,12 @@ internal sealed class ChaosNode : IDisposable
 
     public FaultProxy Proxy { get; }
 
-    public SemaphoreSlim Life { get; } = new(1);
+    public SemaphoreSlim LifecycleLock { get; } = new(1);
 
     public string? DiskPath => _disk?.Path;
 
     /// <summary>Whether it proxies client requests to the leader (raft.follower-proxy).</summary>
-    public bool AnswersClients { get; init; }
+    public bool ProxiesRequests { get; init; }
 
     /// <summary>Receives the log lines of each of its processes.</summary>
     public Action<string>? Printed { get; init; }
@@ -59,14 +59,14 @@ internal sealed class ChaosNode : IDisposable
     public bool IsLoaded => IsUp && !_isStarting;
 
     /// <summary>Since when it has been healthy, by <see cref="Journal.Now"/>; 0 while it is not.</summary>
-    public long WellSince { get; set; }
+    public long HealthySince { get; set; }
 
     /// <summary>Whether the process exited unexpectedly.</summary>
     public bool HasFailed => IsMember && !MayBeDown && !Server.IsRunning;
 
     public async Task StartAsync()
     {
-        WellSince = 0; // closes by its previous process are noticed late
+        HealthySince = 0; // closes by its previous process are noticed late
         _isStarting = true;
         Server.Start();
         Server.Process.Printed = Printed;

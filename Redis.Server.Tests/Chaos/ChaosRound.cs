@@ -22,7 +22,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(3);
 
     // Expected rejections: redirects that the client asked for, and full disks, which another leader would not fix.
-    private static readonly string[] Rightful = ["MOVED ", "MISCONF "];
+    private static readonly string[] ExpectedRejections = ["MOVED ", "MISCONF "];
 
     private readonly Journal _journal = new(Journal.Now);
     private readonly ConcurrentQueue<Anomaly> _endings = [];
@@ -35,7 +35,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
     public bool Flushes { get; init; }
 
     /// <summary>Restores the groups to the start of the round after the checks; null for no restore.</summary>
-    public Disasters? Disasters { get; init; }
+    public DisasterRecovery? Disasters { get; init; }
 
     /// <summary>The file that holds the history of a failed round.</summary>
     public string? SavedAs { get; private set; }
@@ -152,7 +152,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
 
     /// <summary>Whether a node has been healthy for long enough to have found a leader.</summary>
     private static bool HasBeenWell(ChaosCluster group, ChaosNode node) =>
-        group.IsWell(node) && node.WellSince > 0 && Stopwatch.GetElapsedTime(node.WellSince) > Recovery;
+        group.IsHealthy(node) && node.HealthySince > 0 && Stopwatch.GetElapsedTime(node.HealthySince) > Recovery;
 
     /// <summary>Whether no node of a group, and no connection to it from another group, has recently failed.</summary>
     private static bool HasBeenWhole(ChaosCluster group) => group.Nodes.All(node => HasBeenWell(group, node))
@@ -165,8 +165,8 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         if (refusal.Contains("MISCONF ", StringComparison.Ordinal))
             Volatile.Write(ref _fullAt, Journal.Now);
 
-        if (groups.Groups is [var group] && !Array.Exists(Rightful, word => refusal.Contains(word, StringComparison.Ordinal))
-            && group.Nodes.FirstOrDefault(node => node.Proxy.Port == port) is { AnswersClients: true } node
+        if (groups.Groups is [var group] && !Array.Exists(ExpectedRejections, word => refusal.Contains(word, StringComparison.Ordinal))
+            && group.Nodes.FirstOrDefault(node => node.Proxy.Port == port) is { ProxiesRequests: true } node
             && HasBeenWell(group, node))
         {
             _endings.Enqueue(new Anomaly("refused", $"node {node.Number} lives, reaches a majority and answers '{refusal}' {_journal.Age:0.0000} s after the round began"));
@@ -181,7 +181,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
             foreach (ChaosCluster group in groups.Groups)
             {
                 foreach (ChaosNode node in group.Members)
-                    node.WellSince = !group.IsWell(node) ? 0 : node.WellSince > 0 ? node.WellSince : Journal.Now;
+                    node.HealthySince = !group.IsHealthy(node) ? 0 : node.HealthySince > 0 ? node.HealthySince : Journal.Now;
             }
 
             LookForSilence();
@@ -204,7 +204,7 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
             return;
 
         IReadOnlyList<ChaosNode> members = group.Members;
-        long[] well = [.. members.Select(node => node.WellSince == 0 ? long.MaxValue : node.WellSince).Order()];
+        long[] well = [.. members.Select(node => node.HealthySince == 0 ? long.MaxValue : node.HealthySince).Order()];
         long since = new[] { well[members.Count / 2], tally.LastDone, Volatile.Read(ref _fullAt) }.Max();
         bool isSilent = since < Journal.Now && Stopwatch.GetElapsedTime(since) > LongestPause;
         if (isSilent && !_isSilent)

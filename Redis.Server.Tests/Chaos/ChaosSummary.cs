@@ -15,7 +15,7 @@ internal static class ChaosSummary
         StringBuilder text = new();
         Line($"seed                     {seed}");
         Line($"time                     {time:hh\\:mm\\:ss}, {rounds} rounds");
-        Line($"operations               {tally.Operations:N0}: {tally.Of(Fate.Done):N0} done, {tally.Of(Fate.Failed):N0} refused, {tally.Of(Fate.Unknown):N0} of unknown fate");
+        Line($"operations               {tally.Operations:N0}: {tally.Of(RequestOutcome.Done):N0} done, {tally.Of(RequestOutcome.Failed):N0} refused, {tally.Of(RequestOutcome.Unknown):N0} of unknown fate");
         foreach ((string workload, long count) in tally.ByWorkload)
             Line($"  {workload,-22} {count:N0}");
         Line($"faults                   {faults.Sum(fault => fault.Count):N0}");

@@ -42,7 +42,7 @@ internal sealed class ChaosTests
         Tally tally = new();
         Nemesis[] nemeses =
             [.. _groups.Groups.Select((group, number) => new Nemesis(group, new Random(Seed + (number * 100)), tally))];
-        using Disasters? disasters = groups > 1 ? new Disasters(_groups, new Random(Seed)) : null;
+        using DisasterRecovery? disasters = groups > 1 ? new DisasterRecovery(_groups, new Random(Seed)) : null;
         long start = Stopwatch.GetTimestamp();
         List<Anomaly> found = [];
         int rounds = 0;
@@ -70,7 +70,7 @@ internal sealed class ChaosTests
         TestContext.Out.WriteLine(summary);
         await TestContext.Progress.WriteLineAsync(summary);
         Assert.That(found, Is.Empty);
-        Assert.That(tally.Of(Fate.Done), Is.GreaterThan(100), "clients got on");
+        Assert.That(tally.Of(RequestOutcome.Done), Is.GreaterThan(100), "clients got on");
         Assert.That(moves, groups > 1 ? Is.Positive : Is.Zero);
     }
 }

@@ -25,7 +25,7 @@ internal sealed class FaultProxy : IDisposable
         Port = LoopbackPorts.Next();
         _listener.Bind(new IPEndPoint(IPAddress.Loopback, Port));
         _listener.Listen();
-        network.Name(Address, node);
+        network.RegisterAddress(Address, node);
         _ = AcceptAsync();
     }
 

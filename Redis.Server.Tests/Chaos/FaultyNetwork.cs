@@ -32,7 +32,7 @@ internal sealed class FaultyNetwork
     public Link this[int from, int to] => _links.GetOrAdd((from, to), static _ => new Link());
 
     /// <summary>Registers a node under its advertised address.</summary>
-    public void Name(string address, int node) => _nodes[address] = node;
+    public void RegisterAddress(string address, int node) => _nodes[address] = node;
 
     /// <summary>The node that advertises this address.</summary>
     public int NodeAt(string address) => _nodes.GetValueOrDefault(address, Clients);

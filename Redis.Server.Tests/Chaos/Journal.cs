@@ -20,7 +20,7 @@ internal sealed class Journal(long start)
 
     public void Note(string text) => _lines.Enqueue((Now, $"{Text(Now)}             {text}"));
 
-    public void Request(long invoked, string client, Fate fate, string text) =>
+    public void Request(long invoked, string client, RequestOutcome fate, string text) =>
         _lines.Enqueue((invoked, $"{Text(invoked)} {Text(Now)} {client} {fate,-7} {text}"));
 
     /// <summary>Saves a failed round's history to the artifacts and returns the file's path.</summary>

@@ -281,15 +281,15 @@ internal sealed class ScenarioTests
         FaultSite site = new(Cluster, new Random(7), round.Journal, TimeSpan.FromMilliseconds(500));
         IReadOnlyList<Anomaly> found = await round.RunAsync(() => scenario(site));
         Assert.That(found, Is.Empty, $"The history is in {round.SavedAs}");
-        TestContext.Out.WriteLine($"{_tally.Of(Fate.Done)} operations done, {_tally.Of(Fate.Failed)} refused, {_tally.Of(Fate.Unknown)} of unknown fate");
+        TestContext.Out.WriteLine($"{_tally.Of(RequestOutcome.Done)} operations done, {_tally.Of(RequestOutcome.Failed)} refused, {_tally.Of(RequestOutcome.Unknown)} of unknown fate");
     }
 
     /// <summary>Waits until clients have completed the given number of further operations.</summary>
     private Task ProgressAsync(int operations)
     {
-        long goal = _tally.Of(Fate.Done) + operations;
+        long goal = _tally.Of(RequestOutcome.Done) + operations;
         return Eventually.TrueAsync($"{operations} more operations to be done",
-            () => Task.FromResult(_tally.Of(Fate.Done) >= goal));
+            () => Task.FromResult(_tally.Of(RequestOutcome.Done) >= goal));
     }
 
     private int[] OthersThan(ChaosNode node) =>

@@ -6,14 +6,14 @@ namespace Redis.Server.Tests.ClientLibraries;
 internal abstract class ClientCluster : SharedCluster
 {
     protected ClientCluster(bool isSecure)
-        : this(new ClientEntrance(isSecure))
+        : this(new ClientSecurityMode(isSecure))
     {
     }
 
-    private ClientCluster(ClientEntrance entrance)
-        : base(3, entrance.Door, entrance.ServerOptions) => Entrance = entrance;
+    private ClientCluster(ClientSecurityMode entrance)
+        : base(3, entrance.Profile, entrance.ServerOptions) => Entrance = entrance;
 
-    protected ClientEntrance Entrance { get; }
+    protected ClientSecurityMode Entrance { get; }
 
     [OneTimeTearDown]
     public void Close() => Entrance.Dispose();

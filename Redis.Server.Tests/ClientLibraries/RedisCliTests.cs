@@ -16,7 +16,7 @@ internal sealed class RedisCliTests(bool isSecure)
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
 
-    private readonly ClientEntrance _entrance = new(isSecure);
+    private readonly ClientSecurityMode _entrance = new(isSecure);
     private TestCluster _cluster = null!;
     private TestNode _leader = null!;
     private string _cli = null!;
@@ -31,7 +31,7 @@ internal sealed class RedisCliTests(bool isSecure)
         }
 
         _cli = cli;
-        _cluster = await TestCluster.FormAsync(3, _entrance.Door, _entrance.ServerOptions);
+        _cluster = await TestCluster.FormAsync(3, _entrance.Profile, _entrance.ServerOptions);
         _leader = await _cluster.LeaderAsync();
         using TestClient client = await _leader.ConnectAsync();
         await client.PipelineAsync([

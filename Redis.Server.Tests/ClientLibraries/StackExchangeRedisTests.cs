@@ -29,7 +29,7 @@ internal sealed class StackExchangeRedisTests(bool isSecure) : ClientCluster(isS
             if (Entrance.Authority is not { } authority)
                 return options;
             (options.Ssl, options.SslHost, options.User, options.Password) =
-                (true, "localhost", ClientEntrance.User, ClientEntrance.Password);
+                (true, "localhost", ClientSecurityMode.User, ClientSecurityMode.Password);
             options.TrustIssuer(authority.CaFile);
             return options;
         }

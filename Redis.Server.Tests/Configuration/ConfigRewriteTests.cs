@@ -26,7 +26,7 @@ internal sealed class ConfigRewriteTests
                 && !o.Has(OptionFlags.Immutable | OptionFlags.Protected)).Select(o => o.Name)];
         Assert.That(names, Has.Member("requirepass").And.Member("tls-protocols").And.Member("masterauth"));
         foreach (string value in new[] { "TLSv1.2\nmaxclients 77", "a\rmaxclients 77", "\"it's\" # a \\ b", "Schlüssel",
-            ByteText.Of([0xE4, (byte)' ', 0xFF]), "a\u00A0b" })
+            ByteText.Decode([0xE4, (byte)' ', 0xFF]), "a\u00A0b" })
         {
             ServerOptions options = new(ModuleList.All);
             string[] taken = [.. names.Where(name => options.Table.Set([(name, value)]) is null)];

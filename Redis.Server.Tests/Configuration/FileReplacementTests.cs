@@ -29,7 +29,7 @@ internal sealed class FileReplacementTests
     public void AMissingFile_IsCreated()
     {
         string file = Path.Combine(_directory, "deleted.conf");
-        FileReplacement.Write(file, "port 1"u8);
+        AtomicFile.Write(file, "port 1"u8);
         Assert.That(File.ReadAllText(file), Is.EqualTo("port 1"));
     }
 
@@ -39,7 +39,7 @@ internal sealed class FileReplacementTests
     public void Permissions_ArePreserved(UnixFileMode mode)
     {
         File.SetUnixFileMode(_file, mode);
-        FileReplacement.Write(_file, "new"u8);
+        AtomicFile.Write(_file, "new"u8);
         Assert.That(File.ReadAllText(_file), Is.EqualTo("new"));
         Assert.That(File.GetUnixFileMode(_file), Is.EqualTo(mode));
         Assert.That(Directory.GetFiles(_directory), Has.Length.EqualTo(1));
@@ -52,7 +52,7 @@ internal sealed class FileReplacementTests
         string link = Path.Combine(elsewhere, "link"), second = Path.Combine(elsewhere, "second");
         File.CreateSymbolicLink(link, Path.Combine("..", "redis.conf"));
         File.CreateSymbolicLink(second, link);
-        FileReplacement.Write(second, "new"u8);
+        AtomicFile.Write(second, "new"u8);
         Assert.That(File.ReadAllText(_file), Is.EqualTo("new"));
         Assert.That(new FileInfo(link).LinkTarget, Is.EqualTo(Path.Combine("..", "redis.conf")));
         Assert.That(new FileInfo(second).LinkTarget, Is.EqualTo(link));
@@ -65,7 +65,7 @@ internal sealed class FileReplacementTests
         if (!Environment.IsPrivilegedProcess)
             Assert.Ignore("only root may give files away");
         await RunAsync("chown", "12345:23456", _file);
-        FileReplacement.Write(_file, "new"u8);
+        AtomicFile.Write(_file, "new"u8);
         Assert.That(await RunAsync("stat", "-c", "%u:%g", _file), Is.EqualTo("12345:23456"));
     }
 
@@ -73,7 +73,7 @@ internal sealed class FileReplacementTests
     public void AFileThatCannotBeWritten_LeavesNothingBehind()
     {
         string directory = Directory.CreateDirectory(Path.Combine(_directory, "folder")).FullName;
-        Assert.That(() => FileReplacement.Write(directory, "new"u8),
+        Assert.That(() => AtomicFile.Write(directory, "new"u8),
             Throws.InstanceOf<IOException>().Or.InstanceOf<UnauthorizedAccessException>());
         Assert.That(Directory.GetFiles(_directory), Is.EqualTo(new[] { _file }));
     }
@@ -86,7 +86,7 @@ internal sealed class FileReplacementTests
         string temporary = $"{_file}.new-{Environment.ProcessId}";
         await RunAsync("mkfifo", temporary);
         using FileStream reader = new(temporary, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
-        Assert.That(() => FileReplacement.Write(_file, "new"u8),
+        Assert.That(() => AtomicFile.Write(_file, "new"u8),
             Throws.InstanceOf<IOException>().With.Message.StartsWith("fsync failed"));
         Assert.That(File.ReadAllText(_file), Does.StartWith("old"));
     }

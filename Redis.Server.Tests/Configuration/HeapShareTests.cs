@@ -32,7 +32,7 @@ internal sealed class HeapShareTests
     public void WithoutALimit_NothingChanges()
     {
         ServerOptions options = new(ModuleList.All);
-        HeapShare.Apply(options, 0);
+        HeapBudget.Apply(options, 0);
         Assert.That(options.Table.All.Where(option => !option.IsDefault), Is.Empty);
         Assert.That(options.Data.MaxMemory, Is.Zero);
     }
@@ -40,7 +40,7 @@ internal sealed class HeapShareTests
     private static ServerOptions Started(params string[] arguments)
     {
         ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
-        HeapShare.Apply(options, Limit);
+        HeapBudget.Apply(options, Limit);
         return options;
     }
 }

@@ -167,7 +167,7 @@ internal sealed class OptionTableTests
             string before = option.Text;
             foreach (string line in option.FileLines)
             {
-                List<string> words = Words.Split(line)!;
+                List<string> words = ConfigTokenizer.Split(line)!;
                 Assert.That(option.Set(words.Count == 1 ? [""] : words[1..]), Is.Null, line);
             }
             Assert.That(option.Text, Is.EqualTo(before), option.Name);

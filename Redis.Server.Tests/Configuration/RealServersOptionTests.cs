@@ -21,7 +21,7 @@ internal sealed partial class RealServersOptionTests
     [Category("Long")]
     public async Task EveryOption_AcceptsEveryValueThatTheServerLists(string program)
     {
-        using RealRedis real = await RealRedis.StartAsync(program, TestDoor.Plain);
+        using RealRedis real = await RealRedis.StartAsync(program, ClientProfile.Plain);
         using TestClient client = await real.ConnectAsync();
         Dictionary<string, string> theirs = await OptionsAsync(client, ["*", .. WordsOfExecutable(program)]);
         Assert.That(theirs, Has.Count.GreaterThan(200));
@@ -57,7 +57,7 @@ internal sealed partial class RealServersOptionTests
             Assert.Ignore($"There is no etc/redis.conf beside {RealRedis.Redis8}.");
 
         ServerOptions options = new(ModuleList.All);
-        Refusals refusals = new();
+        ConfigurationErrors refusals = new();
         // Its dir is the packager's, and need not exist.
         DirectiveLoader.Load(options, new ConfigReader().ReadFile(file).Where(line => !line.Is("dir")), refusals);
         Assert.DoesNotThrow(refusals.ThrowIfAny);

@@ -17,18 +17,18 @@ internal sealed class WordsTests
     [TestCase("a \"Schl\\xc3\\xbcssel\"", "a|Schlüssel")]
     [TestCase("a Schl\"\\xc3\\xBC\"", "a|Schlü")]
     public void Split_FollowsRedisRules(string line, string expected) =>
-        Assert.That(Words.Split(line), Is.EqualTo(expected.Split('|')));
+        Assert.That(ConfigTokenizer.Split(line), Is.EqualTo(expected.Split('|')));
 
     [TestCase("a \"b")]
     [TestCase("a 'b")]
     [TestCase("a \"b\"c")]
     [TestCase("a \"b\\\"")]
-    public void Split_RefusesUnbalancedQuotes(string line) => Assert.That(Words.Split(line), Is.Null);
+    public void Split_RefusesUnbalancedQuotes(string line) => Assert.That(ConfigTokenizer.Split(line), Is.Null);
 
     [TestCase("p\\xe4ss", 0xE4)]
     [TestCase("\\xFF", 0xFF)]
     public void Split_TakesAnEscapeForAByte(string quoted, byte expected) =>
-        Assert.That(ByteText.Bytes(Words.Split($"a \"{quoted}\"")![1]),
+        Assert.That(ByteText.Encode(ConfigTokenizer.Split($"a \"{quoted}\"")![1]),
             Has.Member(expected).And.Length.EqualTo(quoted.Length - 3));
 
     [Test]
@@ -38,15 +38,15 @@ internal sealed class WordsTests
             ArbMap.Default.ArbFor<byte[]>(),
             bytes =>
             {
-                string quoted = Words.Quote(ByteText.Of(bytes));
-                return Words.Split("a " + quoted) is [_, var word] && ByteText.Bytes(word).SequenceEqual(bytes)
+                string quoted = ConfigTokenizer.Quote(ByteText.Decode(bytes));
+                return ConfigTokenizer.Split("a " + quoted) is [_, var word] && ByteText.Encode(word).SequenceEqual(bytes)
                     && quoted.IndexOfAny(['\r', '\n']) < 0;
             }).QuickCheckThrowOnFailure();
     }
 
     [Test]
     public void Quote_ProtectsSpacesOfAllKinds([Values("a\u00A0b", "a\u2003b", "a\u0085b")] string text) =>
-        Assert.That(Words.Split(Words.Quote(text)), Is.EqualTo(new[] { text }));
+        Assert.That(ConfigTokenizer.Split(ConfigTokenizer.Quote(text)), Is.EqualTo(new[] { text }));
 
     [Test]
     public void Quote_IsUndoneBySplit()
@@ -56,7 +56,7 @@ internal sealed class WordsTests
             words =>
             {
                 string[] original = [.. words.Select(w => w ?? "")];
-                return Words.Split(string.Join(' ', original.Select(Words.Quote)))!.SequenceEqual(original);
+                return ConfigTokenizer.Split(string.Join(' ', original.Select(ConfigTokenizer.Quote)))!.SequenceEqual(original);
             }).QuickCheckThrowOnFailure();
     }
 }

@@ -37,7 +37,7 @@ internal sealed class DatabasesTests
                     databases.Now += 10;
                     int budget = operation % 5;
                     int[] left = ExpectedAfter(databases, budget);
-                    databases.ExpireDue(budget);
+                    databases.RemoveExpired(budget);
                     if (!left.SequenceEqual(databases.Used.ToArray().Select(one => one.Count)))
                         return false;
                     break;
@@ -74,7 +74,7 @@ internal sealed class DatabasesTests
         {
             databases.Now = i;
             databases[0].SetString("key"u8, "value"u8);
-            databases.ExpireDue(64);
+            databases.RemoveExpired(64);
             databases.EndEntry();
         }
 
@@ -88,7 +88,7 @@ internal sealed class DatabasesTests
     {
         return [.. databases.Used.ToArray().Select(keyspace =>
         {
-            int due = Math.Min(budget, Enumerable.Range(0, keyspace.Count).Count(keyspace.IsDueAt));
+            int due = Math.Min(budget, Enumerable.Range(0, keyspace.Count).Count(keyspace.IsExpiredAt));
             budget -= due;
             return keyspace.Count - due;
         })];

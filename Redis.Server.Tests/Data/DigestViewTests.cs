@@ -48,7 +48,7 @@ internal sealed class DigestViewTests
     {
         using LocalExecutor executor = new();
         for (int i = 0; i < 1_000_000; i++)
-            executor.Keyspace.SetString(ByteText.Bytes($"key:{i:000000000000}"), "a value of 20 bytes."u8);
+            executor.Keyspace.SetString(ByteText.Encode($"key:{i:000000000000}"), "a value of 20 bytes."u8);
 
         executor.Databases.EndEntry();
         Complete(new DigestView(executor.Databases, [], 0));

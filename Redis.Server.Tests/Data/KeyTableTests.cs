@@ -30,7 +30,7 @@ internal sealed class KeyTableTests
                     table.RemoveAt(index);
                     model.Remove(name);
                     break;
-                case 1 when index >= 0 && table.ValueForChange(index).Object is HashValue hash:
+                case 1 when index >= 0 && table.ValueForWrite(index).Object is HashValue hash:
                     hash.Set("field"u8, Encoding.ASCII.GetBytes(Text(step)), Options);
                     model[name] = $"{Text(step)}!";
                     break;
@@ -47,8 +47,8 @@ internal sealed class KeyTableTests
                     model[name] = "0123" + new string('\0', step % 1500);
                     break;
                 default:
-                    PackedForm form = PackedForm.OfString(Encoding.ASCII.GetBytes(Text(step)),
-                        new byte[PackedForm.MostIntegerBytes]);
+                    PackedValue form = PackedValue.FromString(Encoding.ASCII.GetBytes(Text(step)),
+                        new byte[PackedValue.MaxIntegerBytes]);
                     table.SetString(table.GetOrAdd(key, out _, form.Bytes.Length), form);
                     model[name] = Text(step);
                     break;
@@ -74,7 +74,7 @@ internal sealed class KeyTableTests
         Dictionary<string, string> model = [];
         for (int i = 0; i < 40_000; i++)
         {
-            PackedForm form = new(RecordKind.Text, Encoding.ASCII.GetBytes($"value of {i}"));
+            PackedValue form = new(RecordKind.Text, Encoding.ASCII.GetBytes($"value of {i}"));
             table.SetString(table.GetOrAdd(Encoding.ASCII.GetBytes($"key{i}"), out _, form.Bytes.Length), form);
             if (i % 10 == 0)
                 model.Add($"key{i}", $"value of {i}");
@@ -88,8 +88,8 @@ internal sealed class KeyTableTests
             table.EndEntry();
         }
 
-        while (table.HasHoles)
-            table.MoveTogether(64 * 1024);
+        while (table.IsFragmented)
+            table.Defragment(64 * 1024);
         Assert.That(records.SpareBytes, Is.LessThan(600_000), "of 1.2 million");
         Assert.That(Contents(table), Is.EquivalentTo(model));
     }
@@ -98,8 +98,8 @@ internal sealed class KeyTableTests
     public void Integers_take_the_bytes_that_they_need(
         [Values(0, 1, -1, 127, 128, -128, -129, 65_535, long.MinValue, long.MaxValue)] long value)
     {
-        PackedForm form = PackedForm.OfInteger(value, new byte[PackedForm.MostIntegerBytes]);
-        Assert.That(PackedForm.ReadInteger(form.Bytes), Is.EqualTo(value));
+        PackedValue form = PackedValue.FromInteger(value, new byte[PackedValue.MaxIntegerBytes]);
+        Assert.That(PackedValue.ReadInteger(form.Bytes), Is.EqualTo(value));
         Assert.That(form.Bytes.Length,
             Is.EqualTo(value switch { >= -128 and <= 127 => 1, -129 or 128 => 2, 65_535 => 3, _ => 8 }));
     }

@@ -35,8 +35,8 @@ internal sealed class KeyspaceTests
         Databases databases = new() { Now = 108 };
         Redis.Server.Engine.Keyspace one = Fill(keys, databases[0]), other = Fill(Shuffled(keys, seed), databases[1]);
         int expected = Math.Min(budget % 8, keys.Count(key => key.At < 108));
-        return one.ExpireDue(budget % 8) == expected
-            && other.ExpireDue(budget % 8) == expected
+        return one.RemoveExpired(budget % 8) == expected
+            && other.RemoveExpired(budget % 8) == expected
             && Digest.Of(one).Equals(Digest.Of(other))
             && one.Count == keys.Length - expected
             && one.ExpiringCount == one.Count;

@@ -59,7 +59,7 @@ internal sealed class ListPackTests
     {
         ListPack pack = ListPack.Create();
         foreach (byte n in script)
-            pack.Append(PackedElement.Of(Elements.Of(n * 977)));
+            pack.Append(PackedElement.FromText(Elements.Of(n * 977)));
         byte[] damaged = pack.Bytes.ToArray();
         damaged[where % damaged.Length] ^= change;
         if (!ListPack.TryLoad(damaged, out ListPack loaded))
@@ -80,19 +80,19 @@ internal sealed class ListPackTests
         switch (step & 7)
         {
             case 0:
-                pack.Prepend(PackedElement.Of(element));
+                pack.Prepend(PackedElement.FromText(element));
                 model.Insert(0, element);
                 break;
             case 1 when model.Count > 0:
-                pack.InsertBefore(pack.Seek(index), PackedElement.Of(element));
+                pack.InsertBefore(pack.Seek(index), PackedElement.FromText(element));
                 model.Insert(index, element);
                 break;
             case 2 when model.Count > 0:
-                pack.InsertAfter(pack.Seek(index - model.Count), PackedElement.Of(element));
+                pack.InsertAfter(pack.Seek(index - model.Count), PackedElement.FromText(element));
                 model.Insert(index + 1, element);
                 break;
             case 3 when model.Count > 0:
-                pack.Replace(pack.Seek(index), PackedElement.Of(element));
+                pack.Replace(pack.Seek(index), PackedElement.FromText(element));
                 model[index] = element;
                 break;
             case 4 when model.Count > 0:
@@ -102,7 +102,7 @@ internal sealed class ListPackTests
                 Assert.That(next, Is.EqualTo(pack.Seek(index)));
                 break;
             default:
-                pack.Append(PackedElement.Of(element));
+                pack.Append(PackedElement.FromText(element));
                 model.Add(element);
                 break;
         }
@@ -124,7 +124,7 @@ internal sealed class ListPackTests
         for (int index = 0; index < model.Count; index++)
         {
             int first = model.FindIndex(other => other.AsSpan().SequenceEqual(model[index]));
-            Assert.That(pack.Find(PackedElement.Of(model[index]), pack.First), Is.EqualTo(pack.Seek(first)));
+            Assert.That(pack.Find(PackedElement.FromText(model[index]), pack.First), Is.EqualTo(pack.Seek(first)));
         }
     }
 }

@@ -13,7 +13,7 @@ internal sealed class OnceAnswersTests
     [Test]
     public void FindsUnexpiredAnswers_AndForgetsTheRest()
     {
-        OnceAnswers answers = new();
+        StoredReplies answers = new();
         Random random = new(1);
         Dictionary<string, (string Answer, long Until)> expected = [];
         for (int now = 0; now < 60_000; now++)
@@ -29,9 +29,9 @@ internal sealed class OnceAnswersTests
             answers.ExpireDue(now);
             string other = $"{random.Next(20_000)}";
             bool isKept = expected.TryGetValue(other, out (string Answer, long Until) known) && known.Until > now;
-            Assert.That(TryFind(answers, other, now, out OnceAnswer found), Is.EqualTo(isKept));
+            Assert.That(TryFind(answers, other, now, out StoredReply found), Is.EqualTo(isKept));
             if (isKept)
-                Assert.That(Encoding.ASCII.GetString(found.Answer), Is.EqualTo(known.Answer));
+                Assert.That(Encoding.ASCII.GetString(found.Reply), Is.EqualTo(known.Answer));
         }
 
         Assert.That(answers.Count, Is.LessThan(3 * Kept));
@@ -43,19 +43,19 @@ internal sealed class OnceAnswersTests
     [Test]
     public void ASnapshot_HoldsAllEarlierAnswers_AndNoLaterOnes()
     {
-        OnceAnswers answers = new();
+        StoredReplies answers = new();
         Add(answers, 0, 5000);
         Queue<ReadOnlyMemory<byte>> blocks = answers.Blocks();
         Add(answers, 5000, 10_000);
-        OnceAnswers loaded = new();
+        StoredReplies loaded = new();
         foreach (ReadOnlyMemory<byte> block in blocks)
             Assert.That(loaded.TryLoad(block.ToArray()));
         Assert.That(loaded.Count, Is.EqualTo(5000));
         for (int i = 0; i < 5000; i++)
         {
-            Assert.That(TryFind(loaded, $"{i}", 0, out OnceAnswer answer));
-            string text = Encoding.ASCII.GetString(answer.Answer);
-            Assert.That((text, answer.Sum, answer.Slot, answer.Version, answer.Until),
+            Assert.That(TryFind(loaded, $"{i}", 0, out StoredReply answer));
+            string text = Encoding.ASCII.GetString(answer.Reply);
+            Assert.That((text, answer.Fingerprint, answer.Slot, answer.Version, answer.ExpiresAt),
                 Is.EqualTo(($"answer {i}", (ulong)i, i, 3, (long)(i + 1))));
         }
 
@@ -69,16 +69,16 @@ internal sealed class OnceAnswersTests
     [Test]
     public void ADamagedBlock_IsRefused()
     {
-        OnceAnswers answers = new();
+        StoredReplies answers = new();
         Add(answers, 0, 3);
         byte[] block = answers.Blocks().Dequeue().ToArray();
-        Assert.That(new OnceAnswers().TryLoad(block.AsSpan(..^1)), Is.False);
-        Assert.That(new OnceAnswers().TryLoad([.. block, 0]), Is.False);
+        Assert.That(new StoredReplies().TryLoad(block.AsSpan(..^1)), Is.False);
+        Assert.That(new StoredReplies().TryLoad([.. block, 0]), Is.False);
         block[17] = 0x7F; // the length of the first answer
-        Assert.That(new OnceAnswers().TryLoad(block), Is.False);
+        Assert.That(new StoredReplies().TryLoad(block), Is.False);
     }
 
-    private static void Add(OnceAnswers answers, int from, int to)
+    private static void Add(StoredReplies answers, int from, int to)
     {
         for (int i = from; i < to; i++)
             answers.Add(Request($"{i}", i, i, 3), Bytes($"answer {i}"), i + 1);
@@ -87,7 +87,7 @@ internal sealed class OnceAnswersTests
     private static OnceRequest Request(string token, int sum, int slot, int version) =>
         new(Bytes(token), (ulong)sum, slot, version);
 
-    private static bool TryFind(OnceAnswers answers, string token, int now, out OnceAnswer answer) =>
+    private static bool TryFind(StoredReplies answers, string token, int now, out StoredReply answer) =>
         answers.TryFind(Bytes(token), SipHash.Hash(Bytes(token)), now, out answer);
 
     private static byte[] Bytes(string text) => Encoding.ASCII.GetBytes(text.ToString(CultureInfo.InvariantCulture));

@@ -31,7 +31,7 @@ internal sealed class PeerClocksTests
         Hear(3, -4_900);
         Hear(4, 4_000);
         Hear(5, 4_000);
-        Assert.That((_clocks.Agreed, _clocks.Correction, _clocks.Error(2)), Is.EqualTo((_calendar, 0L, 0L)));
+        Assert.That((_clocks.MajorityTime, _clocks.Correction, _clocks.OffsetOf(2)), Is.EqualTo((_calendar, 0L, 0L)));
     }
 
     [Test]
@@ -41,8 +41,8 @@ internal sealed class PeerClocksTests
         Hear(3, -Hour + 700);
         Assert.That(_clocks.Correction, Is.Zero, "who has not said may agree with this node");
         Hear(4, -Hour - 700);
-        Assert.That(_clocks.Agreed, Is.EqualTo(_calendar - Hour).Within(1000));
-        Assert.That(_clocks.RightVoter(_members), Is.EqualTo(2));
+        Assert.That(_clocks.MajorityTime, Is.EqualTo(_calendar - Hour).Within(1000));
+        Assert.That(_clocks.FindAccurateVoter(_members), Is.EqualTo(2));
     }
 
     [Test]
@@ -50,8 +50,8 @@ internal sealed class PeerClocksTests
     {
         Hear(2, Hour);
         Hear(3, 0);
-        Assert.That((_clocks.Correction, _clocks.Error(2), _clocks.Error(3)), Is.EqualTo((0L, Hour, 0L)));
-        Assert.That(_clocks.RightVoter(_members), Is.EqualTo(3));
+        Assert.That((_clocks.Correction, _clocks.OffsetOf(2), _clocks.OffsetOf(3)), Is.EqualTo((0L, Hour, 0L)));
+        Assert.That(_clocks.FindAccurateVoter(_members), Is.EqualTo(3));
     }
 
     [Test]
@@ -61,20 +61,20 @@ internal sealed class PeerClocksTests
             Hear(node, 100);
         long right = _calendar;
         _calendar += Hour;
-        Assert.That(_clocks.Agreed, Is.EqualTo(right + 100));
+        Assert.That(_clocks.MajorityTime, Is.EqualTo(right + 100));
         (_calendar, _elapsed) = (_calendar + 60_000, _elapsed + 60_000);
-        Assert.That(_clocks.Agreed, Is.EqualTo(right + 60_100));
+        Assert.That(_clocks.MajorityTime, Is.EqualTo(right + 60_100));
         _calendar -= Hour;
-        Assert.That((_clocks.Agreed, _clocks.Correction), Is.EqualTo((right + 60_000, 0L)));
+        Assert.That((_clocks.MajorityTime, _clocks.Correction), Is.EqualTo((right + 60_000, 0L)));
     }
 
     [Test]
     public void Nodes_too_old_to_report_their_time_count_as_agreeing()
     {
         for (int node = 2; node <= 5; node++)
-            _clocks.Note(node, 0, _members);
+            _clocks.Record(node, 0, _members);
         Assert.That(_clocks.Correction, Is.Zero);
     }
 
-    private void Hear(int node, long ahead) => _clocks.Note(node, _calendar + ahead, _members);
+    private void Hear(int node, long ahead) => _clocks.Record(node, _calendar + ahead, _members);
 }

@@ -18,7 +18,7 @@ internal sealed class SendQueueTests
     {
         const int values = 40;
         SendQueue queue = new(_transport, _ => { });
-        using RespWriter reply = new() { IsInBlocks = true }, whole = new();
+        using RespWriter reply = new() { UsesBlocks = true }, whole = new();
         foreach (RespWriter writer in new[] { reply, whole })
         {
             writer.ArrayHeader(values);
@@ -30,13 +30,13 @@ internal sealed class SendQueueTests
         reply.MoveTo(new ReplyQueue(queue));
         Assert.That(reply.Length, Is.Zero);
         queue.Append("+last\r\n"u8);
-        Assert.That(queue.Waiting, Is.EqualTo(whole.Length + 15));
+        Assert.That(queue.QueuedBytes, Is.EqualTo(whole.Length + 15));
         Assert.That(queue.Capacity, Is.LessThan(whole.Length + (2 * SendQueue.BlockSize)), "there is one copy of it");
         queue.Flush();
         await TakeAllAsync(queue);
         Assert.That(_transport.Sent, Is.EqualTo((byte[])[.. "+first\r\n"u8, .. whole.Written, .. "+last\r\n"u8]));
         Assert.That(_transport.LargestBuffer, Is.LessThanOrEqualTo(SendQueue.BlockSize));
-        Assert.That(queue.Waiting, Is.Zero);
+        Assert.That(queue.QueuedBytes, Is.Zero);
         Assert.That(queue.Capacity, Is.LessThanOrEqualTo(2 * 64 * 1024), "an idle connection is small");
     }
 
@@ -74,7 +74,7 @@ internal sealed class SendQueueTests
         Assert.That(queue.Capacity, Is.Zero);
         queue.Append("second"u8);
         queue.Flush();
-        await queue.EmptiedAsync();
+        await queue.WaitUntilEmptyAsync();
         Assert.That(_transport.Sent, Is.EqualTo("firstsecond"u8.ToArray()));
     }
 
@@ -88,14 +88,14 @@ internal sealed class SendQueueTests
         queue.Append(new byte[10]);
         queue.Flush();
         Assert.That(_transport.Sent, Has.Count.EqualTo(SendQueue.BlockSize), "what was on its way");
-        Assert.That(queue.Waiting, Is.Zero);
-        Assert.That(queue.EmptiedAsync().IsCompleted);
+        Assert.That(queue.QueuedBytes, Is.Zero);
+        Assert.That(queue.WaitUntilEmptyAsync().IsCompleted);
     }
 
     private async Task TakeAllAsync(SendQueue queue)
     {
         _transport.TakeAll();
-        await queue.EmptiedAsync().WaitAsync(TimeSpan.FromSeconds(10));
+        await queue.WaitUntilEmptyAsync().WaitAsync(TimeSpan.FromSeconds(10));
     }
 
     /// <summary>Every send blocks until the test releases it.</summary>

@@ -38,7 +38,7 @@ internal sealed class EntryPayloadTests
         byte[] request = TestClient.Encode(new Request("SET", "key", "value"));
         ScriptLimits limits = ScriptLimits.Default with { IsOutOfMemory = isFull };
         byte[] payload = token is null ? request : OncePayload.Wrap(3, Encoding.ASCII.GetBytes(token), request);
-        payload = user is null ? payload : OnBehalfPayload.Build(Encoding.ASCII.GetBytes(user), payload);
+        payload = user is null ? payload : CallerPayload.Build(Encoding.ASCII.GetBytes(user), payload);
         payload = LimitsPayload.Wrap(limits, payload).ToArray();
         payload = isAsking ? AskingPayload.Wrap(payload) : payload;
         payload = DatabasePayload.Wrap(database, payload).ToArray();
@@ -46,10 +46,10 @@ internal sealed class EntryPayloadTests
         Envelope envelope = new(payload);
 
         string? caller = envelope.HasCaller ? Encoding.ASCII.GetString(envelope.Caller) : null;
-        Assert.That((envelope.Database, envelope.IsAsking, envelope.Limits, caller, envelope.AnswerVersion),
+        Assert.That((envelope.Database, envelope.IsAsking, envelope.Limits, caller, envelope.ReplyVersion),
             Is.EqualTo((database, isAsking, limits, user, token is null ? 0 : 3)));
         Assert.That(Encoding.ASCII.GetString(envelope.Token), Is.EqualTo(token ?? ""));
-        Assert.That(Envelope.Keep(envelope.Request, payload).ToArray(), Is.EqualTo(request));
+        Assert.That(Envelope.AsMemory(envelope.Request, payload).ToArray(), Is.EqualTo(request));
         Assert.That(Envelope.IsBareCommand(payload), Is.EqualTo(payload.Length == request.Length));
     }
 

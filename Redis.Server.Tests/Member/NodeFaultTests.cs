@@ -40,7 +40,7 @@ internal sealed class NodeFaultTests
         node.Run("FUNCTION", "LOAD", Library);
         string[] words = command.Split(' ', 2);
         Exception? thrown = Assert.Catch(() => node.Run(words.Length == 1 ? words : [.. words, "0"]));
-        Assert.That(SharedDefect.Is(thrown!), Is.False);
+        Assert.That(DeterministicFault.Is(thrown!), Is.False);
         Assert.That(thrown!.GetBaseException(), Is.SameAs(fault.GetBaseException()));
         Assert.That(node.Run("EXISTS", "behind").AsString, Is.EqualTo("0"));
     }
@@ -61,7 +61,7 @@ internal sealed class NodeFaultTests
     {
         CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
         CommandRunner runner = new(context);
-        byte[] payload = OnBehalfPayload.Build("user guest nonsense"u8, TestClient.Encode(new Request("SET", "k", "v")));
+        byte[] payload = CallerPayload.Build("user guest nonsense"u8, TestClient.Encode(new Request("SET", "k", "v")));
         runner.Prepare(payload);
         runner.Apply(new LogEntry(new EntryId(1, 1), EntryType.Application, 1, payload), client: null);
         Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
@@ -84,7 +84,7 @@ internal sealed class NodeFaultTests
     public void A_failure_while_a_script_awaits_the_leaders_decision_stops_the_node()
     {
         using LocalExecutor node = new();
-        node.Scripts.Watch.Host = new FailingHost();
+        node.Scripts.Monitor.Host = new FailingHost();
         Assert.Throws<NodeFaultException>(() => node.Run("EVAL", "while true do pcall(error) end", "0"));
     }
 
@@ -104,7 +104,7 @@ internal sealed class NodeFaultTests
         int runs = 0;
         void FailAndGoOn()
         {
-            Application application = cluster[1].Server.Host.Application;
+            ServerApplyLoop application = cluster[1].Server.Host.ApplyLoop;
             application.Post(() =>
             {
                 runs++;
@@ -130,16 +130,16 @@ internal sealed class NodeFaultTests
 
         public long Milliseconds => Environment.TickCount64;
 
-        public bool Leads => true;
+        public bool IsLeader => true;
 
-        public ScriptVerdict AskVerdict(long entry, int number) => throw new InvalidOperationException("No answer");
+        public ScriptVerdict WaitForVerdict(long entry, int number) => throw new InvalidOperationException("No answer");
 
-        public byte[]? AskReply(long entry, int number, byte[] own) => throw new InvalidOperationException("No answer");
+        public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) => throw new InvalidOperationException("No answer");
 
-        public void ServeOthers(bool isFirst)
+        public void ServeOtherClients(bool isFirst)
         {
         }
 
-        public IReadOnlyList<byte[]> CommandWords() => [];
+        public IReadOnlyList<byte[]> GetCommandArguments() => [];
     }
 }

@@ -33,7 +33,7 @@ internal sealed class EventTests(int runs)
             List<string[]> theirs = oracle.Run(sequence);
             using LocalExecutor local = new();
             EventRecorder recorder = new();
-            local.Databases.Observe(recorder);
+            local.Databases.AddObserver(recorder);
             for (int i = 0; i < sequence.Length; i++)
             {
                 local.RunRaw(sequence[i]);
@@ -64,7 +64,7 @@ internal sealed class EventTests(int runs)
             return taken;
         }
 
-        public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+        public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
         {
             if (kind is not (EventClass.Expired or EventClass.Overwritten or EventClass.TypeChanged)
                 && !name.SequenceEqual(NewConsumer))
@@ -73,11 +73,11 @@ internal sealed class EventTests(int runs)
             }
         }
 
-        public void Modified(ReadOnlySpan<byte> key)
+        public void OnModified(ReadOnlySpan<byte> key)
         {
         }
 
-        public void Flushed()
+        public void OnFlushed()
         {
         }
     }

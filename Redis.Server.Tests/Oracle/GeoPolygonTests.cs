@@ -36,7 +36,7 @@ internal sealed class GeoPolygonTests
         }
 
         Request[] requests = [.. lines.Concat(Refused.Select(rest => $"GEOSEARCH g {rest}")).Select(Request.Parse)];
-        using RealRedis valkey = await RealRedis.StartAsync(RealRedis.Valkey, TestDoor.Plain);
+        using RealRedis valkey = await RealRedis.StartAsync(RealRedis.Valkey, ClientProfile.Plain);
         using TestClient client = await valkey.ConnectAsync();
         using LocalExecutor local = new(OracleRelease.Redis88);
         Reply[] theirs = await client.PipelineAsync(requests);

@@ -34,11 +34,11 @@ internal sealed class ReplyLengthTests
     [TestCase("*2\r\n:1\r\n:2\r\n", 4, 2)]
     [TestCase("*0\r\n", 4, 0)]
     public void AnArray_HasAHeader(string reply, int line, int items) =>
-        Assert.That(ReplyLength.OfArrayHead(Encoding.ASCII.GetBytes(reply)), Is.EqualTo((line, items)));
+        Assert.That(ReplyLength.ParseArrayHeader(Encoding.ASCII.GetBytes(reply)), Is.EqualTo((line, items)));
 
     [TestCase("*-1\r\n")]
     [TestCase("_\r\n")]
     [TestCase("-EXECABORT no\r\n")]
     public void OtherTypes_HaveNoHeader(string reply) =>
-        Assert.That(ReplyLength.OfArrayHead(Encoding.ASCII.GetBytes(reply)), Is.Null);
+        Assert.That(ReplyLength.ParseArrayHeader(Encoding.ASCII.GetBytes(reply)), Is.Null);
 }

@@ -43,7 +43,7 @@ internal sealed class RequestParserTests
         RequestParser parser = new();
         byte[] input = Encoding.ASCII.GetBytes(text);
         Assert.That(parser.Parse(input, out int _), Is.EqualTo(ParseStatus.Incomplete));
-        Assert.That(parser.Needed, Is.EqualTo(input.Length + missing));
+        Assert.That(parser.MinRequestLength, Is.EqualTo(input.Length + missing));
     }
 
     [Test]
@@ -91,7 +91,7 @@ internal sealed class RequestParserTests
         {
             ParseStatus status = parser.Parse(input.AsSpan(start), out int consumed);
             if (status == ParseStatus.Incomplete)
-                return consumed == 0 && parser.Needed > input.Length - start;
+                return consumed == 0 && parser.MinRequestLength > input.Length - start;
             if (status == ParseStatus.Error)
                 return consumed == 0 && parser.Error!.StartsWith("ERR Protocol error: ", StringComparison.Ordinal);
             if (consumed <= 0 || consumed > input.Length - start)

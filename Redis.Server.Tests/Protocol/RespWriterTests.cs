@@ -90,7 +90,7 @@ internal sealed class RespWriterTests
     [FsCheck.NUnit.Property(MaxTest = 50)]
     public bool A_long_reply_in_blocks_is_the_same_as_in_one_piece(byte[] lengths, byte cut)
     {
-        using RespWriter blocks = new() { IsInBlocks = true }, whole = new();
+        using RespWriter blocks = new() { UsesBlocks = true }, whole = new();
         foreach (RespWriter writer in new[] { blocks, whole })
         {
             int outer = writer.BeginDeferred();
@@ -116,14 +116,14 @@ internal sealed class RespWriterTests
     [Test]
     public void A_deferred_reply_is_dropped_until_it_is_written_again()
     {
-        using RespWriter writer = new() { IsInBlocks = true, LongestNow = 1_000_000 };
+        using RespWriter writer = new() { UsesBlocks = true, DeferralThreshold = 1_000_000 };
         writer.BulkString(new byte[900_000]);
-        Assert.That(writer.IsPutOff, Is.False);
+        Assert.That(writer.IsDeferred, Is.False);
         writer.BulkString(new byte[900_000]);
         writer.Ok();
-        Assert.That(writer.IsPutOff);
+        Assert.That(writer.IsDeferred);
         Assert.That(writer.Length, Is.LessThan(900_000));
-        writer.LongestNow = int.MaxValue;
+        writer.DeferralThreshold = int.MaxValue;
         Assert.That(Written(writer, 2, w => w.BulkString(new byte[2_000_000])), Has.Length.EqualTo(2_000_012));
     }
 

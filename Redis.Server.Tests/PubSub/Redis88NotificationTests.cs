@@ -67,7 +67,7 @@ internal sealed class Redis88NotificationTests : SingleNode
 
     private async Task CompareAsync(string classes, string[] lines)
     {
-        using RealRedis redis = await RealRedis.StartAsync(RealRedis.Redis8, TestDoor.Plain);
+        using RealRedis redis = await RealRedis.StartAsync(RealRedis.Redis8, ClientProfile.Plain);
         Assert.That(await MessagesAsync(ConnectAsync, classes, lines),
             Is.EqualTo(await MessagesAsync(redis.ConnectAsync, classes, lines)));
     }

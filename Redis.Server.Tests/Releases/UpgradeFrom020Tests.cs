@@ -17,7 +17,7 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
     public async Task NodesAreUpgradedOneByOne_AndBack_UnderLoad()
     {
         TestNode[] nodes = [.. Cluster.Nodes];
-        await Eventually.TrueAsync("group version 3", async () => await VersionAsync(nodes[2]) == GroupVersion.Names);
+        await Eventually.TrueAsync("group version 3", async () => await VersionAsync(nodes[2]) == GroupVersion.ProposalIds);
         Assert.That(await nodes[0].AskAsync("ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all", "-flushall"),
             Is.EqualTo("+OK"));
         await using WriteLoad load = new(Cluster, writers: 2);
@@ -26,7 +26,7 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
         await ReplaceAsync(load, nodes[1], program: null);
         await UseEveryNodeAsync(load, leader: nodes[0]);
         await UseEveryNodeAsync(load, leader: nodes[1]);
-        Assert.That(await VersionAsync(nodes[1]), Is.EqualTo(GroupVersion.Names));
+        Assert.That(await VersionAsync(nodes[1]), Is.EqualTo(GroupVersion.ProposalIds));
 
         // The earlier release starts from a snapshot of this one.
         Assert.That(await nodes[1].AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));

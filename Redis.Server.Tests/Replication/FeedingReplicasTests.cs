@@ -26,7 +26,7 @@ internal sealed class FeedingReplicasTests()
     [TestCase(RealRedis.Valkey)]
     public async Task AReplica_GoesOnWhereItWas_AfterTheLeadersDeathAndAtAnotherNode(string program)
     {
-        using RealRedis replica = await RealRedis.StartAsync(program, TestDoor.Plain);
+        using RealRedis replica = await RealRedis.StartAsync(program, ClientProfile.Plain);
         long start = Stopwatch.GetTimestamp();
         int deaths = 0;
         long writes;
@@ -129,7 +129,7 @@ internal sealed class FeedingReplicasTests()
     public async Task GeneratedCommands_HaveTheSameEffectAtReplicas(string program)
     {
         TestNode leader = await Cluster.LeaderAsync();
-        using RealRedis replica = await RealRedis.StartAsync(program, TestDoor.Plain);
+        using RealRedis replica = await RealRedis.StartAsync(program, ClientProfile.Plain);
         await replica.AskAsync("REPLICAOF", "127.0.0.1", $"{leader.Port}");
         await UpAsync(replica);
         using OracleConnection connection = new(leader.Port, 2);

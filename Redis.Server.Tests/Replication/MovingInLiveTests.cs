@@ -12,7 +12,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
     public async Task EveryWriteOfTheSource_IsAppliedOnce_AfterBrokenConnectionsAndTheLeadersDeath(string program)
     {
         using RealRedis source =
-            await RealRedis.StartAsync(program, TestDoor.Plain, "--enable-debug-command", "yes");
+            await RealRedis.StartAsync(program, ClientProfile.Plain, "--enable-debug-command", "yes");
         using Relay relay = new(long.MaxValue) { Target = source.Port };
         relay.Begin();
         await source.AskAsync("DEBUG", "POPULATE", "20000");
@@ -24,7 +24,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
         {
             await load.ProgressAsync(500);
             Assert.That(await leader.AskAsync("REPLICAOF", "127.0.0.1", $"{relay.Port}"), Is.EqualTo("+OK"));
-            await source.FollowedAsync();
+            await source.WaitForReplicaAsync();
             Assert.That(await leader.AskAsync("SET", "own", "2"),
                 Is.EqualTo("-READONLY You can't write against a read only replica."));
             Assert.That(await leader.AskAsync("EVAL", "return redis.call('set', KEYS[1], 1)", "1", "own"),
@@ -34,17 +34,17 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
 
             relay.Cut();
             await load.ProgressAsync(500);
-            await source.FollowedAsync();
+            await source.WaitForReplicaAsync();
 
             leader.Process.Kill();
             await load.ProgressAsync(500);
-            await source.FollowedAsync();
+            await source.WaitForReplicaAsync();
             leader.Start();
             await leader.ReadyAsync();
             await load.ProgressAsync(500);
         }
 
-        await source.FollowedAsync();
+        await source.WaitForReplicaAsync();
         Assert.That(await source.InfoAsync("sync_full"), Is.EqualTo("1"),
             "a connection that broke is no reason to copy all again");
         await AssertAlikeAsync(source);
@@ -60,15 +60,15 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
     [TestCase(RealRedis.Redis8)]
     public async Task GeneratedCommands_OfTheSource_HaveTheSameEffectHere(string program)
     {
-        using RealRedis source = await RealRedis.StartAsync(program, TestDoor.Plain);
+        using RealRedis source = await RealRedis.StartAsync(program, ClientProfile.Plain);
         TestNode node = await StartAloneAsync();
         await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
-        await source.FollowedAsync();
+        await source.WaitForReplicaAsync();
         using OracleConnection connection = new(source.Port, 2);
         for (ulong round = 0; round < 10; round++)
         {
             connection.Run(GeneratedCommands.Sequence(300, round));
-            await source.FollowedAsync();
+            await source.WaitForReplicaAsync();
             Datasets.AssertEqual(source.Port, node.Port);
         }
     }
@@ -78,7 +78,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
     {
         using TestAuthority authority = new("ours");
         using RealRedis source = await RealRedis.StartAsync(
-            new TestDoor(authority, authority.Issue("admin"), "admin's secret"),
+            new ClientProfile(authority, authority.Issue("admin"), "admin's secret"),
             [.. authority.ServerOptions("source"), "--requirepass", "admin's secret", "--user", "copier", "on",
                 ">secret", "+psync", "+replconf", "+ping"]);
         await source.AskAsync("SET", "key", "1");
@@ -88,7 +88,7 @@ internal sealed class MovingInLiveTests() : FreshCluster(0, "--enable-debug-comm
         await node.AskAsync("REPLICAOF", "localhost", $"{source.Port}");
         await node.PrintedAsync("refuses the login");
         await node.AskAsync("CONFIG", "SET", "masterauth", "secret");
-        await source.FollowedAsync();
+        await source.WaitForReplicaAsync();
         Assert.That(await node.AskAsync("GET", "key"), Is.EqualTo("$1"));
     }
 

@@ -32,17 +32,17 @@ internal sealed class Redis8Tests() : FreshCluster(0, "--enable-debug-command", 
     public async Task NewerCommands_AreReplicated()
     {
         using RealRedis source = await RealRedis.StartAsync(
-            RealRedis.Redis8, TestDoor.Plain, "--enable-debug-command", "yes");
+            RealRedis.Redis8, ClientProfile.Plain, "--enable-debug-command", "yes");
         await source.RunAsync(Before);
         TestNode node = await Cluster.AddAsync();
         await node.AskAsync("RAFT.CLUSTER", "INIT");
         await Cluster.SettledAsync();
         await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
-        await source.FollowedAsync();
+        await source.WaitForReplicaAsync();
         await AssertAlikeAsync(source, node);
 
         await source.RunAsync(Later);
-        await source.FollowedAsync();
+        await source.WaitForReplicaAsync();
         await AssertAlikeAsync(source, node);
     }
 

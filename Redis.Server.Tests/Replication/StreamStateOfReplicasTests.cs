@@ -16,7 +16,7 @@ internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
     [TestCase(RealRedis.RedisServer)]
     public async Task AReplica_GetsStreamStateWithItsFullSyncAndLater(string program)
     {
-        using RealRedis replica = await RealRedis.StartAsync(program, TestDoor.Plain);
+        using RealRedis replica = await RealRedis.StartAsync(program, ClientProfile.Plain);
         TestNode node = Cluster.Nodes[0];
         await FillAsync(node, Keys[0]);
         await replica.AskAsync("REPLICAOF", "127.0.0.1", $"{node.Port}");
@@ -49,7 +49,7 @@ internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
     [Test]
     public async Task AnAutomaticIdOfRedis_IsRecognizedAfterMigration()
     {
-        using RealRedis source = await RealRedis.StartAsync(RealRedis.Redis8, TestDoor.Plain);
+        using RealRedis source = await RealRedis.StartAsync(RealRedis.Redis8, ClientProfile.Plain);
         string[] add = ["XADD", "s", "IDMPAUTO", "till", "*", "a", "1", "long", new string('x', 300), "c", ""];
         await source.RunAsync(["XADD s 1-1 a 1", "XCFGSET s IDMP-DURATION 3600"]);
         string id = await source.AskAsync(add);

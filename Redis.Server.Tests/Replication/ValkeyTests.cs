@@ -28,24 +28,24 @@ internal sealed class ValkeyTests() : FreshCluster(0, "--enable-debug-command", 
     [Test]
     public async Task NewerCommands_AreReplicated()
     {
-        using RealRedis source = await RealRedis.StartAsync(RealRedis.Valkey, TestDoor.Plain);
+        using RealRedis source = await RealRedis.StartAsync(RealRedis.Valkey, ClientProfile.Plain);
         await source.RunAsync(Before);
         TestNode node = await Cluster.AddAsync();
         await node.AskAsync("RAFT.CLUSTER", "INIT");
         await Cluster.SettledAsync();
         await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
-        await source.FollowedAsync();
+        await source.WaitForReplicaAsync();
         await AssertAlikeAsync(source, node);
 
         await source.RunAsync(Later);
-        await source.FollowedAsync();
+        await source.WaitForReplicaAsync();
         await AssertAlikeAsync(source, node);
     }
 
     [Test]
     public async Task FilesAndPayloads_LoadInBothDirections()
     {
-        using RealRedis valkey = await RealRedis.StartAsync(RealRedis.Valkey, TestDoor.Plain);
+        using RealRedis valkey = await RealRedis.StartAsync(RealRedis.Valkey, ClientProfile.Plain);
         await valkey.RunAsync(Before);
         Assert.That(await valkey.AskAsync("SAVE"), Is.EqualTo("+OK"));
         string directory = Directory.CreateDirectory(Path.Combine(Cluster.Root, "new")).FullName;
@@ -69,7 +69,7 @@ internal sealed class ValkeyTests() : FreshCluster(0, "--enable-debug-command", 
         }
 
         Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
-        using RealRedis again = await RealRedis.StartAsync(RealRedis.Valkey, TestDoor.Plain, "--dir", directory);
+        using RealRedis again = await RealRedis.StartAsync(RealRedis.Valkey, ClientProfile.Plain, "--dir", directory);
         Datasets.AssertEqual(valkey.Port, again.Port);
     }
 

@@ -121,9 +121,9 @@ internal sealed class DelayedRequestTests
     private void Interrupt(SimulatedClient client, string blocking, params string[] meanwhile)
     {
         client.Send(blocking);
-        _cluster.RunUntil(() => _cluster[2].Server.Host.Application.Waiters == 1);
+        _cluster.RunUntil(() => _cluster[2].Server.Host.ApplyLoop.WaiterCount == 1);
         _cluster[2].Pause();
-        _cluster.RunUntil(() => _cluster[1].Server.Host.Application.Waiters == 0);
+        _cluster.RunUntil(() => _cluster[1].Server.Host.ApplyLoop.WaiterCount == 0);
         foreach (string command in meanwhile)
             _cluster[1].Call(command);
 

@@ -25,14 +25,14 @@ internal sealed class ScriptCacheTests
     public void The_most_recently_used_EVAL_scripts_stay_cached()
     {
         _node.Run("SCRIPT", "LOAD", "return 'loaded'");
-        Eval(0, ScriptCache.MostRecent);
+        Eval(0, ScriptCache.MaxEvalScripts);
         _node.Run("SCRIPT", "LOAD", "return 0"); // now permanently cached
         _node.Run("EVALSHA", NameOf("return 1"), "0");
         long bytes = _node.Scripts.Bytes;
         Eval(1000, 3);
         Assert.That(Exist(_node, "return 'loaded'", "return 0", "return 1", "return 2", "return 3", "return 4"),
             Is.EqualTo("111001"));
-        Assert.That(_node.Scripts.Cache.Count, Is.EqualTo(ScriptCache.MostRecent + 2));
+        Assert.That(_node.Scripts.Cache.Count, Is.EqualTo(ScriptCache.MaxEvalScripts + 2));
         Assert.That(_node.Scripts.Cache.Evicted, Is.EqualTo(2));
         Assert.That(_node.Scripts.Bytes, Is.InRange(bytes, bytes + 1000), "what goes takes no memory");
     }
@@ -41,7 +41,7 @@ internal sealed class ScriptCacheTests
     public void A_node_started_from_a_snapshot_keeps_the_same_scripts()
     {
         _node.Run("SCRIPT", "LOAD", "return 'loaded'");
-        Eval(0, ScriptCache.MostRecent);
+        Eval(0, ScriptCache.MaxEvalScripts);
         _node.Run("EVAL", "return 0", "0");
         RdbExtras extras = new();
         _node.Scripts.Cache.Save(extras);
@@ -73,10 +73,10 @@ internal sealed class ScriptCacheTests
     public void Scripts_cached_before_the_upgrade_are_never_evicted()
     {
         _node.Version = GroupVersion.RecentScripts - 1;
-        Eval(0, ScriptCache.MostRecent + 10);
+        Eval(0, ScriptCache.MaxEvalScripts + 10);
         _node.Version = GroupVersion.RecentScripts;
-        Eval(1000, ScriptCache.MostRecent + 10);
-        Assert.That(_node.Scripts.Cache.Count, Is.EqualTo(2 * ScriptCache.MostRecent + 10));
+        Eval(1000, ScriptCache.MaxEvalScripts + 10);
+        Assert.That(_node.Scripts.Cache.Count, Is.EqualTo(2 * ScriptCache.MaxEvalScripts + 10));
     }
 
     private void Eval(int first, int count)
@@ -85,7 +85,7 @@ internal sealed class ScriptCacheTests
             _node.Run("EVAL", $"return {i}", "0");
     }
 
-    private static string NameOf(string script) => ScriptCache.NameOf(Encoding.ASCII.GetBytes(script));
+    private static string NameOf(string script) => ScriptCache.ComputeDigest(Encoding.ASCII.GetBytes(script));
 
     private static string Exist(LocalExecutor node, params string[] scripts) =>
         string.Concat(node.Run(["SCRIPT", "EXISTS", .. scripts.Select(NameOf)]).Elements.Select(one => one.AsString));

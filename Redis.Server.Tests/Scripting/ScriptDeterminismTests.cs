@@ -82,12 +82,12 @@ internal sealed class ScriptDeterminismTests
         Wear(follower, scripts: 40);
         (leader.Now, follower.Now) = (1, 1);
         Queue<ScriptVerdict> verdicts = new();
-        leader.Scripts.Watch.Host = new Decider(() =>
+        leader.Scripts.Monitor.Host = new Decider(() =>
         {
-            verdicts.Enqueue(leader.Scripts.Watch.Wish);
+            verdicts.Enqueue(leader.Scripts.Monitor.LocalVerdict);
             return verdicts.Last();
         });
-        follower.Scripts.Watch.Host = new Decider(verdicts.Dequeue);
+        follower.Scripts.Monitor.Host = new Decider(verdicts.Dequeue);
         for (int i = 0; i < 2; i++)
         {
             Reply reply = leader.Run("EVAL", script, "0");
@@ -125,16 +125,16 @@ internal sealed class ScriptDeterminismTests
 
         public long Milliseconds => Environment.TickCount64;
 
-        public bool Leads => true;
+        public bool IsLeader => true;
 
-        public ScriptVerdict AskVerdict(long entry, int number) => decide();
+        public ScriptVerdict WaitForVerdict(long entry, int number) => decide();
 
-        public byte[]? AskReply(long entry, int number, byte[] own) => own;
+        public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) => own;
 
-        public void ServeOthers(bool isFirst)
+        public void ServeOtherClients(bool isFirst)
         {
         }
 
-        public IReadOnlyList<byte[]> CommandWords() => [];
+        public IReadOnlyList<byte[]> GetCommandArguments() => [];
     }
 }

@@ -71,7 +71,7 @@ internal sealed class AccessTests
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "app", "on", ">one", "~app:*", "+@string"),
             Is.EqualTo("+OK"));
         await _cluster.SettledAsync();
-        TestDoor app = new(null, null, "app", "one");
+        ClientProfile app = new(null, null, "app", "one");
         using TestClient client = await follower.ConnectAsync(app);
         Assert.That(await client.AskAsync("SET", "app:1", "1"), Is.EqualTo("+OK"));
         Assert.That(await client.AskAsync("SET", "b", "1"), Does.StartWith("-NOPERM"));

@@ -163,5 +163,5 @@ internal sealed class AclDifferentialTests : SingleNode
     }
 
     /// <summary>Rules of commands are not compared as text, but by what they allow, command by command.</summary>
-    private static string Comparable(Reply reply) => NewerReplies.InCommonWords(ReplyText.Of(reply));
+    private static string Comparable(Reply reply) => NewerReplies.NormalizeText(ReplyText.Of(reply));
 }

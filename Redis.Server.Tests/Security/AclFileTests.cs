@@ -43,7 +43,7 @@ internal sealed class AclFileTests
         Assert.That(await _cluster.IndexAsync(), Is.EqualTo(index), "nothing of it is in the log");
 
         using TestClient alice = await _cluster.Nodes[0].ConnectAsync(
-            TestDoor.Plain with { Login = ["alice", "pass"] });
+            ClientProfile.Plain with { Login = ["alice", "pass"] });
         await File.WriteAllTextAsync(_file, "user dave on >d +@all\n");
         Assert.That(await admin.AskAsync("ACL", "LOAD"), Is.EqualTo("+OK"));
         Assert.That(await admin.AskAsync("ACL", "USERS"), Is.EqualTo("[$dave, $default]"));
@@ -55,7 +55,7 @@ internal sealed class AclFileTests
     {
         using TestClient admin = await _cluster.Nodes[0].ConnectAsync();
         Task<TestClient> EnterAsync(string name) =>
-            _cluster.Nodes[0].ConnectAsync(TestDoor.Plain with { Login = [name, "pass"] });
+            _cluster.Nodes[0].ConnectAsync(ClientProfile.Plain with { Login = [name, "pass"] });
         const string same = "user same on >pass +@all &*\n", other = "user other on >pass +@all ";
         await File.WriteAllTextAsync(_file, $"{same}{other}&*\nuser gone on >pass +@all\n");
         Assert.That(await admin.AskAsync("ACL", "LOAD"), Is.EqualTo("+OK"));

@@ -17,7 +17,7 @@ internal sealed class ConfiguredUsersTests
         UserDirectory users = Load("--requirepass", "secret");
         Assert.That(users.Authenticate("default"u8, "secret"u8), Is.SameAs(users.Default));
         Assert.That(users.Authenticate("default"u8, "wrong"u8), Is.Null);
-        Assert.That(users.LetsAnyoneIn, Is.False);
+        Assert.That(users.AllowsAnonymous, Is.False);
     }
 
     [Test]
@@ -27,7 +27,7 @@ internal sealed class ConfiguredUsersTests
             "default", "on", "nopass", "+get");
         Assert.That(AclText.Rules(users.Find("alice")!.Rights),
             Does.EndWith("~a* resetchannels -@all (~b resetchannels -@all +get)"));
-        Assert.That(users.LetsAnyoneIn, "the directive counts, not requirepass");
+        Assert.That(users.AllowsAnonymous, "the directive counts, not requirepass");
     }
 
     [TestCase("Error in user declaration '+nope': Unknown command or category name in ACL", "--user", "a", "+nope")]
@@ -47,11 +47,11 @@ internal sealed class ConfiguredUsersTests
         AclUser alice = users.Find("alice")!;
         List<string> deleted = [];
         users.Deleted += user => deleted.Add(user.Name);
-        users.Shared.Set("alice", users.Rules.NewUser(), wasOwn: true);
+        users.Replicated.Set("alice", users.Rules.NewUser(), wasLocal: true);
         Assert.That(users.Find("alice"), Is.SameAs(alice), "connections keep their user");
         Assert.That(alice.Rights.IsEnabled, Is.False);
-        Assert.That(users.Shared.Delete("alice", isOwn: false));
-        Assert.That(users.Shared.Delete("alice", isOwn: false), Is.False);
+        Assert.That(users.Replicated.Delete("alice", isLocal: false));
+        Assert.That(users.Replicated.Delete("alice", isLocal: false), Is.False);
         Assert.That(users.Find("alice"), Is.Null, "the configuration does not bring it back");
         Assert.That(deleted, Is.EqualTo(new[] { "alice" }));
     }
@@ -63,18 +63,18 @@ internal sealed class ConfiguredUsersTests
         AclRules rules = users.Rules;
         _ = rules.Apply(rules.NewUser(), ["on", ">p", "%R~r*", "~a\"b", "&c", "+@all", "-@dangerous", "(+get ~x)"],
             out AclRights rights);
-        users.Shared.Set("alice", rights, wasOwn: false);
-        users.Shared.Set("own", rules.NewUser(), wasOwn: true);
-        users.Shared.Delete("own", isOwn: true);
+        users.Replicated.Set("alice", rights, wasLocal: false);
+        users.Replicated.Set("own", rules.NewUser(), wasLocal: true);
+        users.Replicated.Delete("own", isLocal: true);
         RdbExtras extras = [];
-        users.Shared.Save(extras);
+        users.Replicated.Save(extras);
 
         UserDirectory restored = Load("--user", "own", "on", ">a");
-        restored.Shared.Set("later", rules.NewUser(), wasOwn: false);
-        restored.Shared.Restore(extras);
+        restored.Replicated.Set("later", rules.NewUser(), wasLocal: false);
+        restored.Replicated.Restore(extras);
         Assert.That(restored.All.Select(user => user.Name), Is.EqualTo(new[] { "alice", "default" }));
         Assert.That(AclText.Rules(restored.Find("alice")!.Rights), Is.EqualTo(AclText.Rules(rights)));
-        restored.Shared.Restore([]);
+        restored.Replicated.Restore([]);
         Assert.That(restored.All.Select(user => user.Name), Is.EqualTo(new[] { "default", "own" }),
             "a file of a new cluster has none");
     }
@@ -86,8 +86,8 @@ internal sealed class ConfiguredUsersTests
         UserDirectory users = new(Table, options.Security);
         ConfiguredUsers.Load(users, options);
         _ = users.Rules.Apply(users.Rules.NewUser(), ["on", "nopass", "~a", "+get"], out AclRights rights);
-        users.SetOwn("alice", rights);
-        users.Shared.Set("bob", rights, wasOwn: false);
+        users.SetLocal("alice", rights);
+        users.Replicated.Set("bob", rights, wasLocal: false);
         string text = ConfigRewrite.Rewrite("port 1\n# mine\nuser old on\n", options.Table,
             ConfiguredUsers.Lines(users, options.Security));
         Assert.That(text,
@@ -103,8 +103,8 @@ internal sealed class ConfiguredUsersTests
         UserDirectory users = new(Table, options.Security);
         ConfiguredUsers.Load(users, options);
         _ = users.Rules.Apply(users.Default.Rights, [">new", "<old"], out AclRights changed);
-        users.Shared.Set("default", changed, wasOwn: true);
-        users.Shared.Delete("alice", isOwn: true);
+        users.Replicated.Set("default", changed, wasLocal: true);
+        users.Replicated.Delete("alice", isLocal: true);
         string text = ConfigRewrite.Rewrite("requirepass old\nuser alice on >a\nuser bob on >b\n", options.Table,
             ConfiguredUsers.Lines(users, options.Security));
 
@@ -124,7 +124,7 @@ internal sealed class ConfiguredUsersTests
         options.Table.OnApply(_ => true, _ => ConfiguredUsers.Reconfigure(users, options.Security));
         Assert.That(options.Table.Set([("requirepass", "one")]), Is.Null);
         Assert.That(users.Authenticate("default"u8, "one"u8), Is.Not.Null);
-        users.Shared.Set("default", users.Default.Rights, wasOwn: true);
+        users.Replicated.Set("default", users.Default.Rights, wasLocal: true);
         Assert.That(options.Table.Set([("requirepass", "two")]),
             Does.StartWith("ERR CONFIG SET failed").And.Contain("ACL SETUSER default"));
         Assert.That(options.Security.RequirePass, Is.EqualTo("one"));
@@ -147,11 +147,11 @@ internal sealed class ConfiguredUsersTests
             // a char is a byte: the third one is UTF-8, the fourth is not
             string[] names = ["", "it's", "Zo\u00C3\u00AB", "\u00EB", "a\\b", "#c"];
             foreach (string name in names)
-                users.SetOwn(name, rights);
+                users.SetLocal(name, rights);
             AclFile.Save(path, users);
             Assert.That(AclFile.Load(path, users.Rules, [], out Dictionary<string, AclRights> loaded), Is.Null);
             File.WriteAllBytes(path,
-                ByteText.Bytes(
+                ByteText.Encode(
                     ConfigRewrite.Rewrite("", new ServerOptions(ModuleList.All).Table,
                         ConfiguredUsers.Lines(users, new ServerOptions(ModuleList.All).Security))));
             UserDirectory configured = Load(path);

@@ -15,7 +15,7 @@ internal sealed class LaterPasswordTests
             foreach (TestNode node in cluster.Nodes)
             {
                 Assert.That(await node.AskAsync("CONFIG", "SET", "requirepass", "secret"), Is.EqualTo("+OK"));
-                node.Door = new TestDoor(null, null, "secret");
+                node.Profile = new ClientProfile(null, null, "secret");
             }
 
             foreach (TestNode node in cluster.Nodes)
@@ -39,7 +39,7 @@ internal sealed class LaterPasswordTests
     public async Task AJoiningNodeWithAPassword_IsToldToSetTheClusterPassword()
     {
         using TestCluster cluster = await TestCluster.FormAsync(1);
-        TestNode other = (await cluster.AddAsync(1, new TestDoor(null, null, "secret"), "--requirepass", "secret"))[0];
+        TestNode other = (await cluster.AddAsync(1, new ClientProfile(null, null, "secret"), "--requirepass", "secret"))[0];
         Assert.That(await other.AskAsync("RAFT.CLUSTER", "JOIN", cluster.Nodes[0].Address),
             Does.Contain("NOAUTH").And.Contain("set raft.cluster-password"));
     }

@@ -20,7 +20,7 @@ internal sealed class NodePasswordTests
     {
         _cluster = await TestCluster.FormAsync(
             3,
-            new TestDoor(null, null, Admin),
+            new ClientProfile(null, null, Admin),
             "--requirepass", Admin, "--user", "nodes", "on", ">old", "-@all", "+raft.peer", "+raft.node",
             "+raft.nodeshutdown",
             "--raft.cluster-user", "nodes", "--raft.cluster-password", "old");

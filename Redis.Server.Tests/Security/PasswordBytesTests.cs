@@ -89,7 +89,7 @@ internal sealed class PasswordBytesTests
     {
         try
         {
-            return await TestClient.ConnectAsync(_port, TestDoor.Plain with { Login = [password] });
+            return await TestClient.ConnectAsync(_port, ClientProfile.Plain with { Login = [password] });
         }
         catch (System.Net.Sockets.SocketException)
         {

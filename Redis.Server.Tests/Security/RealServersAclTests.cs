@@ -21,7 +21,7 @@ internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
     [TestCase(RealRedis.Valkey)]
     public async Task EveryCommandAndCategory_IsAllowedInARule(string program)
     {
-        using RealRedis real = await RealRedis.StartAsync(program, TestDoor.Plain);
+        using RealRedis real = await RealRedis.StartAsync(program, ClientProfile.Plain);
         using TestClient theirs = await real.ConnectAsync(), ours = await ConnectAsync();
         string[] names =
         [
@@ -44,7 +44,7 @@ internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
     public async Task AFile_GivesTheSameUsers_AlsoAsEitherServerSavesIt(string program, string lines)
     {
         await File.WriteAllTextAsync(AclPath, $"{Default}{lines}\n");
-        using RealRedis real = await RealRedis.StartAsync(program, TestDoor.Plain, "--aclfile", AclPath);
+        using RealRedis real = await RealRedis.StartAsync(program, ClientProfile.Plain, "--aclfile", AclPath);
         string users = (await real.AskAsync("ACL", "LIST")).Replace(" alldbs", "", StringComparison.Ordinal);
         foreach (Func<Task<string>> save in (Func<Task<string>>[])
             [() => Task.FromResult("+OK"), () => Node.AskAsync("ACL", "SAVE"), () => real.AskAsync("ACL", "SAVE")])

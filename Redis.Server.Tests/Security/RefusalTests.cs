@@ -17,12 +17,12 @@ internal sealed class RefusalTests
     private readonly TestAuthority _authority = new("ours");
     private readonly TestAuthority _foreign = new("theirs");
     private TestCluster _cluster = null!;
-    private TestDoor _admin = null!;
+    private ClientProfile _admin = null!;
 
     [SetUp]
     public async Task StartAsync()
     {
-        _admin = new TestDoor(_authority, _authority.Issue("admin"), "secret");
+        _admin = new ClientProfile(_authority, _authority.Issue("admin"), "secret");
         _cluster = await TestCluster.FormAsync(1, _admin, [
             .. _authority.ServerOptions("node"), "--tls-cluster", "yes", "--requirepass", "secret",
             "--raft.cluster-password", "secret"]);
@@ -100,19 +100,19 @@ internal sealed class RefusalTests
     {
         List<string> lines = [];
         long now = 0;
-        PeerRefusals refusals = new(new ServerOptions(ModuleList.All), () => now, new Lines(lines));
-        refusals.Note("10.0.0.1:5000", "one");
-        refusals.Note("10.0.0.1:5001", "two");
-        refusals.NoteCertificate("10.0.0.1:5002", "three");
-        refusals.Note("10.0.0.2:5000", "four");
+        PeerRefusalLog refusals = new(new ServerOptions(ModuleList.All), () => now, new Lines(lines));
+        refusals.LogHandshake("10.0.0.1:5000", "one");
+        refusals.LogHandshake("10.0.0.1:5001", "two");
+        refusals.LogCertificate("10.0.0.1:5002", "three");
+        refusals.LogHandshake("10.0.0.2:5000", "four");
         now += 60_000;
-        refusals.Note("10.0.0.1:5003", "five");
+        refusals.LogHandshake("10.0.0.1:5003", "five");
         Assert.That(lines.Select(line => line.Split(' ')[^1]), Is.EqualTo(new[] { "one", "four", "five" }));
         for (int i = 0; i < 100_000; i++)
-            refusals.Note($"host{i}:1", "many");
+            refusals.LogHandshake($"host{i}:1", "many");
         Assert.That(lines, Has.Count.LessThan(2000));
         now += 60_000;
-        refusals.Note("10.0.0.1:5004", "six");
+        refusals.LogHandshake("10.0.0.1:5004", "six");
         Assert.That(lines[^1], Does.EndWith("six"));
     }
 

@@ -24,7 +24,7 @@ internal sealed class RotationTests
     [Test]
     public async Task Everything_IsRotatedUnderWrites_AndNoRetryingClientFails()
     {
-        TestDoor door = new(_old, _old.Issue("client"), "first");
+        ClientProfile door = new(_old, _old.Issue("client"), "first");
         using TestCluster cluster = new([
             .. _old.ServerOptions("node"), "--tls-cluster", "yes", "--requirepass", "first",
             "--user", "nodes", "on", ">first", "-@all", "+raft.peer", "+raft.node", "+raft.nodeshutdown",
@@ -37,7 +37,7 @@ internal sealed class RotationTests
             TestNode[] three = [.. cluster.Nodes];
             string[] renewed = [.. _new.ServerOptions("node"), "--requirepass", "second", "--raft.cluster-password",
                 "second"];
-            await using PatientClients clients = new(three, 4);
+            await using RetryingWriters clients = new(three, 4);
             await clients.ProgressAsync();
 
             door = await RenewPasswordsAsync(cluster, door);
@@ -72,12 +72,12 @@ internal sealed class RotationTests
     }
 
     /// <summary>Each new password is added, then put in use, and then the old one is removed.</summary>
-    private static async Task<TestDoor> RenewPasswordsAsync(TestCluster cluster, TestDoor door)
+    private static async Task<ClientProfile> RenewPasswordsAsync(TestCluster cluster, ClientProfile door)
     {
         await OkAsync(await cluster.LeaderAsync(), "ACL", "SETUSER", "default", ">second");
         await OkAsync(await cluster.LeaderAsync(), "ACL", "SETUSER", "nodes", ">second");
         await cluster.SettledAsync();
-        TestDoor renewed = Enter(cluster, door with { Login = ["second"] });
+        ClientProfile renewed = Enter(cluster, door with { Login = ["second"] });
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "raft.cluster-password", "second");
         await OkAsync(await cluster.LeaderAsync(), "ACL", "SETUSER", "default", "<first");
@@ -86,24 +86,24 @@ internal sealed class RotationTests
     }
 
     /// <summary>Trust both authorities, switch all certificates to the new one, then trust only the new one.</summary>
-    private async Task<TestDoor> RenewAuthorityAsync(TestCluster cluster, TestDoor door)
+    private async Task<ClientProfile> RenewAuthorityAsync(TestCluster cluster, ClientProfile door)
     {
         string both = Path.Combine(cluster.Nodes[0].Directory, "both.crt");
         await File.WriteAllTextAsync(both,
             await File.ReadAllTextAsync(_old.CaFile) + await File.ReadAllTextAsync(_new.CaFile));
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "tls-ca-cert-file", both);
-        Enter(cluster, door with { Successor = _new });
+        Enter(cluster, door with { NextAuthority = _new });
         (string cert, string key) = _new.IssueFiles("renewed");
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "tls-cert-file", cert, "tls-key-file", key);
-        TestDoor renewed = Enter(cluster, new TestDoor(_new, _new.Issue("client"), door.Login));
+        ClientProfile renewed = Enter(cluster, new ClientProfile(_new, _new.Issue("client"), door.Login));
         foreach (TestNode node in cluster.Nodes)
             await OkAsync(node, "CONFIG", "SET", "tls-ca-cert-file", _new.CaFile);
         return renewed;
     }
 
-    private static async Task RestoreAsync(TestCluster cluster, string backup, TestDoor door, string[] options,
+    private static async Task RestoreAsync(TestCluster cluster, string backup, ClientProfile door, string[] options,
         IEnumerable<(string Key, string Value)> written)
     {
         IReadOnlyList<TestNode> two = await cluster.AddAsync(2, door, options);
@@ -120,10 +120,10 @@ internal sealed class RotationTests
         }
     }
 
-    private static TestDoor Enter(TestCluster cluster, TestDoor door)
+    private static ClientProfile Enter(TestCluster cluster, ClientProfile door)
     {
         foreach (TestNode node in cluster.Nodes)
-            node.Door = door;
+            node.Profile = door;
         return door;
     }
 

@@ -17,7 +17,7 @@ internal sealed class SecureClusterTests
     private readonly TestAuthority _authority = new("ours");
     private readonly TestAuthority _foreign = new("theirs");
     private TestCluster _cluster = null!;
-    private TestDoor _admin = null!;
+    private ClientProfile _admin = null!;
 
     private string[] Options =>
     [
@@ -31,7 +31,7 @@ internal sealed class SecureClusterTests
     [SetUp]
     public async Task StartAsync()
     {
-        _admin = new TestDoor(_authority, _authority.Issue("admin"), "admin's secret");
+        _admin = new ClientProfile(_authority, _authority.Issue("admin"), "admin's secret");
         _cluster = new TestCluster(Options) { Door = _admin };
         await _cluster.AddAsync(3);
         await _cluster.FormAsync();
@@ -59,7 +59,7 @@ internal sealed class SecureClusterTests
             "(~log:* +rpush)"), Is.EqualTo("+OK"));
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "gone", "on"), Is.EqualTo("+OK"));
         Assert.That(await leader.AskAsync("ACL", "DELUSER", "gone"), Is.EqualTo(":1"));
-        TestDoor app = _admin with { Login = ["app", "app"] };
+        ClientProfile app = _admin with { Login = ["app", "app"] };
         using (TestClient client = await leader.ConnectAsync(app))
         {
             Assert.That(await client.AskAsync("SET", "app:1", "before"), Is.EqualTo("+OK"));
@@ -168,7 +168,7 @@ internal sealed class SecureClusterTests
         Assert.That(await leader.AskAsync("ACL", "SETUSER", "app", "on", ">app", "~*", "&*", "+@all"),
             Is.EqualTo("+OK"));
         await _cluster.SettledAsync();
-        TestDoor app = _admin with { Login = ["app", "app"] };
+        ClientProfile app = _admin with { Login = ["app", "app"] };
         using TestClient onLeader = await leader.ConnectAsync(app);
         using TestClient onFollower = await follower.ConnectAsync(app);
         Assert.That(await onLeader.AskAsync("SUBSCRIBE", "c"), Is.EqualTo("[$subscribe, $c, :1]"));
@@ -186,7 +186,7 @@ internal sealed class SecureClusterTests
         TestNode unknown = await _cluster.AddAsync("--raft.join-timeout", "1500", "--raft.cluster-password", "wrong");
         Assert.That(await unknown.AskAsync("RAFT.CLUSTER", "JOIN", leader),
             Does.StartWith("-ERR failed to connect to cluster for join").And.Contain("WRONGPASS"));
-        TestDoor itsDoor = new(_foreign, _foreign.Issue("client"), "admin's secret");
+        ClientProfile itsDoor = new(_foreign, _foreign.Issue("client"), "admin's secret");
         TestNode foreign =
             (await _cluster.AddAsync(1, itsDoor, ["--raft.join-timeout", "1500", .. _foreign.ServerOptions("node")]))[0];
         Assert.That(await foreign.AskAsync("RAFT.CLUSTER", "JOIN", leader),

@@ -15,13 +15,13 @@ internal sealed class TlsPortTests
         using TestAuthority authority = new("ours");
         using TestCluster cluster = await TestCluster.FormAsync(
             2,
-            ["--tls-port", TestNode.ItsSecondPort, "--raft.follower-proxy", "no", .. authority.ServerOptions("node")]);
+            ["--tls-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no", .. authority.ServerOptions("node")]);
         try
         {
             TestNode leader = await cluster.LeaderAsync(), follower = await cluster.FollowerAsync();
             using TestClient plain = await follower.ConnectAsync();
             using TestClient secure = await TestClient.ConnectAsync(
-                follower.SecondPort, new TestDoor(authority, authority.Issue("client")));
+                follower.SecondPort, new ClientProfile(authority, authority.Issue("client")));
             foreach ((TestClient client, int port, int other) in
                 new[] { (plain, leader.Port, follower.Port), (secure, leader.SecondPort, follower.SecondPort) })
             {
@@ -56,7 +56,7 @@ internal sealed class TlsPortTests
     public async Task ARunningCluster_ChangesOverToTls()
     {
         using TestAuthority authority = new("ours");
-        TestDoor secure = new(authority, authority.Issue("client"));
+        ClientProfile secure = new(authority, authority.Issue("client"));
         using TestCluster cluster = await TestCluster.FormAsync(3);
         try
         {
@@ -75,7 +75,7 @@ internal sealed class TlsPortTests
             {
                 Assert.That(await node.AskAsync("CONFIG", "SET", "port", "0", "tls-port", $"{node.Port}", "tls-cluster",
                     "yes"), Is.EqualTo("+OK"));
-                node.Door = secure;
+                node.Profile = secure;
             }
 
             foreach (TestNode node in cluster.Nodes)

@@ -41,7 +41,7 @@ internal sealed class TlsTests
     public async Task WithACertificate_AClientIsServed(SslProtocols version)
     {
         using TestClient client = await TestClient.ConnectAsync(_tlsPort,
-            new TestDoor(_authority, _authority.Issue("client")), version);
+            new ClientProfile(_authority, _authority.Issue("client")), version);
         Assert.That(await client.AskAsync("SET", "tls", new string('x', 100_000)), Is.EqualTo("+OK"));
         Assert.That((await client.CallAsync("GET", "tls")).Text, Has.Length.EqualTo(100_000));
         Reply[] replies = await client.PipelineAsync(
@@ -52,11 +52,11 @@ internal sealed class TlsTests
     }
 
     [Test]
-    public Task WithoutACertificate_AClientIsRefused() => RefusedAsync(new TestDoor(_authority, null));
+    public Task WithoutACertificate_AClientIsRefused() => RefusedAsync(new ClientProfile(_authority, null));
 
     [Test]
     public Task WithAForeignCertificate_AClientIsRefused() =>
-        RefusedAsync(new TestDoor(_authority, _foreign.Issue("stranger")));
+        RefusedAsync(new ClientProfile(_authority, _foreign.Issue("stranger")));
 
     [Test]
     public async Task PlainTextOnTheTlsPort_GetsNoReply()
@@ -73,17 +73,17 @@ internal sealed class TlsTests
         try
         {
             Assert.That(await admin.AskAsync("CONFIG", "SET", "tls-auth-clients", "optional"), Is.EqualTo("+OK"));
-            await ServedAsync(new TestDoor(_authority, null));
-            await RefusedAsync(new TestDoor(_authority, _foreign.Issue("stranger")));
+            await ServedAsync(new ClientProfile(_authority, null));
+            await RefusedAsync(new ClientProfile(_authority, _foreign.Issue("stranger")));
             Assert.That(await admin.AskAsync("CONFIG", "SET", "tls-auth-clients", "no"), Is.EqualTo("+OK"));
-            await ServedAsync(new TestDoor(_authority, null));
+            await ServedAsync(new ClientProfile(_authority, null));
         }
         finally
         {
             await admin.AskAsync("CONFIG", "SET", "tls-auth-clients", "yes");
         }
 
-        await RefusedAsync(new TestDoor(_authority, null));
+        await RefusedAsync(new ClientProfile(_authority, null));
     }
 
     [Test]
@@ -92,7 +92,7 @@ internal sealed class TlsTests
         using TestClient admin = await _cluster.Nodes[0].ConnectAsync();
         (string cert, string key) = _authority.IssueFiles("second", "passphrase");
         using TestClient before = await TestClient.ConnectAsync(_tlsPort,
-            new TestDoor(_authority, _authority.Issue("client")));
+            new ClientProfile(_authority, _authority.Issue("client")));
         Assert.That(before.ServerName, Is.EqualTo("CN=first"));
         try
         {
@@ -101,7 +101,7 @@ internal sealed class TlsTests
                     "passphrase", "tls-ca-cert-file", "", "tls-ca-cert-dir", _authority.CaDirectory),
                 Is.EqualTo("+OK"));
             using TestClient after = await TestClient.ConnectAsync(_tlsPort,
-                new TestDoor(_authority, _authority.Issue("client")));
+                new ClientProfile(_authority, _authority.Issue("client")));
             Assert.That(after.ServerName, Is.EqualTo("CN=second"));
             Assert.That(await before.AskAsync("PING"), Is.EqualTo("+PONG"), "who is in stays in");
         }
@@ -125,7 +125,7 @@ internal sealed class TlsTests
         TestNode node = await cluster.AddAsync(["--tls-port", $"{port}", .. options]);
         async Task<string?> ShownAsync(TestAuthority issuer)
         {
-            using TestClient client = await TestClient.ConnectAsync(port, new TestDoor(ours, issuer.Issue("client")));
+            using TestClient client = await TestClient.ConnectAsync(port, new ClientProfile(ours, issuer.Issue("client")));
             Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
             return client.ServerName;
         }
@@ -161,7 +161,7 @@ internal sealed class TlsTests
             Does.StartWith("-ERR CONFIG SET failed (possibly related to argument '")
                 .And.EndsWith("') - Unable to update TLS configuration. Check server logs."));
         Assert.That(await admin.AskAsync("CONFIG", "GET", option), Is.EqualTo(before));
-        await ServedAsync(new TestDoor(_authority, _authority.Issue("client")));
+        await ServedAsync(new ClientProfile(_authority, _authority.Issue("client")));
     }
 
     [Test]
@@ -179,7 +179,7 @@ internal sealed class TlsTests
                     (SslProtocols.Tls13, TlsCipherSuite.TLS_CHACHA20_POLY1305_SHA256)])
             {
                 using TestClient client = await TestClient.ConnectAsync(_tlsPort,
-                    new TestDoor(_authority, _authority.Issue("client")), version);
+                    new ClientProfile(_authority, _authority.Issue("client")), version);
                 Assert.That(client.CipherSuite, Is.EqualTo(suite));
             }
         }
@@ -208,7 +208,7 @@ internal sealed class TlsTests
         await process.WaitForExitAsync();
     }
 
-    private async Task ServedAsync(TestDoor door)
+    private async Task ServedAsync(ClientProfile door)
     {
         using TestClient client = await TestClient.ConnectAsync(_tlsPort, door);
         Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
@@ -217,7 +217,7 @@ internal sealed class TlsTests
     /// <summary>
     /// The rejection comes during the handshake or, in TLS 1.3, just after the client considers it complete.
     /// </summary>
-    private async Task RefusedAsync(TestDoor door)
+    private async Task RefusedAsync(ClientProfile door)
     {
         Exception? refusal = null;
         try

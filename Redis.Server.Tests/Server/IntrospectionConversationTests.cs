@@ -37,8 +37,8 @@ internal sealed partial class IntrospectionConversationTests() : SingleNode("--e
         return
         [
             .. conversation.Heard
-                .Select(line => port == OracleServer.Port ? NewerReplies.InFewestDigits(line) : line)
-                .Select(line => Comparable(NewerReplies.InCommonWords(line))),
+                .Select(line => port == OracleServer.Port ? NewerReplies.WithShortestDoubles(line) : line)
+                .Select(line => Comparable(NewerReplies.NormalizeText(line))),
         ];
     }
 

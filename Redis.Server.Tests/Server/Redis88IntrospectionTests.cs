@@ -21,7 +21,7 @@ internal sealed class Redis88IntrospectionTests : SingleNode
         {
             string name = row.Elements[0].AsString;
             bool exists = rows.TryGetValue(name, out Reply? own);
-            if (exists == AbsentCommands.AreNamedBy($"+{name}"))
+            if (exists == UnimplementedCommands.AreNamedBy($"+{name}"))
                 differences.Add($"{name} is {(exists ? "listed as absent" : "missing")}");
             else if (exists && name != "exec" && Describe(own!) != Describe(row)) // EXEC takes conditions here
                 differences.Add($"{Describe(own!)}\n  is not {Describe(row)}");

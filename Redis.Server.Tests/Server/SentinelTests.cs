@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Server;
 [TestFixture]
 [Category("Long")]
 internal sealed class SentinelTests() : SharedCluster(
-    3, "--sentinel-port", TestNode.ItsSecondPort, "--raft.follower-proxy", "no")
+    3, "--sentinel-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no")
 {
     private const string NoSuchMaster = "-ERR No such master with that name";
 

@@ -48,7 +48,7 @@ internal sealed class SimulatedGroup : IDisposable
     {
         byte[] frame = TestClient.Encode(new Request(words));
         _parser.Parse(frame, out _);
-        bool isWrite = _replicas[0].Context.Table.Named(_parser.Args(frame))!.EntersLog;
+        bool isWrite = _replicas[0].Context.Table.Lookup(_parser.Args(frame))!.EntersLog;
         byte[] payload = isAsking ? [EntryPayload.Asking, .. frame] : frame;
         return isWrite ? Commit(payload) : _replicas[0].Read(payload, Last);
     }
@@ -112,7 +112,7 @@ internal sealed class SimulatedGroup : IDisposable
         {
             UserDirectory users = new(All, new ServerOptions(ModuleList.All).Security);
             Context = EngineState.Create(
-                new CommandTable([.. ReplicatedCommands.Rows, .. new UserEntries(users).Rows]), users.Shared,
+                new CommandTable([.. ReplicatedCommands.Rows, .. new UserEntries(users).Rows]), users.Replicated,
                 state => ModuleList.All.ToList().ForEach(module => module.AddState(state)));
             Runner = new CommandRunner(Context);
         }

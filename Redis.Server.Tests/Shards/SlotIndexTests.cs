@@ -39,7 +39,7 @@ internal sealed class SlotIndexTests
             .ToLookup(key => KeySlot.Of(key), Encoding.ASCII.GetString);
         return Enumerable.Range(0, 30).Select(Name).Select(name => KeySlot.Of(name)).Distinct().All(slot =>
             index.CountOf(slot) == expected[slot].Count()
-            && index.Of(slot).Select(i => Encoding.ASCII.GetString(keyspace.KeyAt(i))).Order()
+            && index.KeysOf(slot).Select(i => Encoding.ASCII.GetString(keyspace.KeyAt(i))).Order()
                 .SequenceEqual(expected[slot].Order()));
     }
 

@@ -250,7 +250,7 @@ internal sealed class BlockedClientCleanupTests
         _cluster[1].Call("XGROUP CREATE stream g $ MKSTREAM");
     }
 
-    private int Waiters(int node) => _cluster[node].Server.Host.Application.Waiters;
+    private int Waiters(int node) => _cluster[node].Server.Host.ApplyLoop.WaiterCount;
 
     private SimulatedClient Block(int node, Job job)
     {

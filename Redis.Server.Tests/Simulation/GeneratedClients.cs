@@ -167,7 +167,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         byte[] frame = _frame.Written.ToArray();
         _parser.Parse(frame, out _);
         CommandArgs args = _parser.Args(frame);
-        Command? command = Workload.Table.Named(args) is { } named && named.Accepts(args.Count) ? named : null;
+        Command? command = Workload.Table.Lookup(args) is { } named && named.Accepts(args.Count) ? named : null;
         return new Operation(client, request, command, frame, Now(client.Node))
         {
             Inner = inner,

@@ -39,7 +39,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public IEnumerable<Operation> Blocked => _blocked.Values.Select(waiter => waiter.Operation);
 
     /// <summary>The payload of an application entry, without the id of its proposal.</summary>
-    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => NamedPayload.Names.Unwrap(entry.Payload.Span);
+    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => ProposalIdPayload.Names.Unwrap(entry.Payload.Span);
 
     /// <summary>Whether the user may send the request, as of <see cref="Last"/>.</summary>
     public bool Allows(string user, Operation operation) => user == "default" || operation.Command is null
@@ -55,9 +55,9 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public void Apply(LogEntry entry, Operation? operation)
     {
         ReadOnlyMemory<byte> payload = entry.Payload;
-        ProposalId name = entry.Type == EntryType.Application ? NamedPayload.Names.Remove(ref payload) : default;
+        ProposalId name = entry.Type == EntryType.Application ? ProposalIdPayload.Names.Remove(ref payload) : default;
         (Last, Time) = (entry.Id.Position, entry.Time);
-        Context.Waiting.Run = name.Session;
+        Context.Waiting.SessionId = name.Session;
         Context.Proposals.Add(name.Session, name.Sequence);
         if (entry.Type != EntryType.Application)
         {
@@ -98,13 +98,13 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         ReadOnlyMemory<byte> request = operation.Queued is { } queued
             ? TransactionPayload.Build([.. queued.Select(one => one.Frame)]) : operation.Frame;
         if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user)
-            request = OnBehalfPayload.Build(CallerRights.TextOf(user, Context.Version), request.Span);
+            request = CallerPayload.Build(CallerCache.TextOf(user, Context.Version), request.Span);
 
         Begin(_reply, operation);
         _runner.Prepare(DatabasePayload.Wrap(operation.Session.Database, request));
         _runner.Read(Last, clusterTime, now, isByClusterTime: !isDueByNow, client: null);
         Context.Databases.Now = Time;
-        return isDueByNow && Context.Databases.MetDueKey ? null : _reply.Written.ToArray();
+        return isDueByNow && Context.Databases.SawExpiredKey ? null : _reply.Written.ToArray();
     }
 
     public void Dispose()
@@ -122,12 +122,12 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
             (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_late.Written.ToArray(), Last.Index);
     }
 
-    void IWaiterReplies.Interrupted(BlockedClient waiter)
+    void IWaiterReplies.OnInterrupted(BlockedClient waiter)
     {
         if (_blocked.Remove(waiter.Id, out (Operation Operation, Outcome Outcome) blocked))
         {
             blocked.Outcome.Reply = [];
-            _interrupted[ResumeKey(waiter.Run, new Envelope(ResumedPayload.Build(waiter)))] = blocked.Operation;
+            _interrupted[ResumeKey(waiter.IncarnationId, new Envelope(ResumedPayload.Build(waiter)))] = blocked.Operation;
         }
     }
 

@@ -47,10 +47,10 @@ public sealed class SimulatedMembershipTests
         using SimulatedCluster cluster = SimulatedCluster.Start();
         Assert.That(cluster[1].Call("RAFT.NODE ADD 9 10.0.0.4:6379"), Does.Not.StartWith("-"));
         cluster.AddNode(); // never started
-        SetVersion(cluster, GroupVersion.Names);
+        SetVersion(cluster, GroupVersion.ProposalIds);
         cluster[2].Call("RAFT.TIMEOUT_NOW");
         cluster.RunFor(3000);
-        Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(GroupVersion.Names));
+        Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(GroupVersion.ProposalIds));
 
         Assert.That(cluster.Leader.Call("RAFT.NODE REMOVE 9"), Is.EqualTo("OK"));
 
@@ -65,9 +65,9 @@ public sealed class SimulatedMembershipTests
         cluster[1].Call("ACL SETUSER ann on");
         cluster.Converge();
         cluster[2].Server.Context.Users.Revision = 0;
-        SetVersion(cluster, GroupVersion.Names);
+        SetVersion(cluster, GroupVersion.ProposalIds);
 
-        cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposePayload(
+        cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposeAsLeader(
             [EntryPayload.Version, GroupVersion.OrderedRights], _ => { }));
         cluster.RunFor(500);
 

@@ -76,7 +76,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
 
     public long Term => Server.Host.Consensus.State.Term;
 
-    public long AppliedIndex => Server.Host.Application.AppliedIndex;
+    public long AppliedIndex => Server.Host.ApplyLoop.AppliedIndex;
 
     public long LastIndex => Server.Host.Consensus.Read(static (server, _) => server.Cursors.Last, 0L);
 
@@ -161,7 +161,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         _isApplyStalled = isStalled;
         if (isStalled && _process is { } process)
         {
-            Post(() => Server.Host.Application.Post(
+            Post(() => Server.Host.ApplyLoop.Post(
                 () => process.Block(() => !_isApplyStalled, Timeout.InfiniteTimeSpan)));
         }
     }

@@ -49,7 +49,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         host.Consensus.Propose(propose, done);
 
-    public bool CatchUp(Action<bool> done) => host.Consensus.CatchUp(done);
+    public bool CatchUp(Action<bool> done) => host.Consensus.ReadBarrier(done);
 
     public void Fail(Exception exception) => host.Fail(exception);
 }

@@ -24,7 +24,7 @@ internal static class ArgumentBytes
         {
             texts = texts[..^1];
             int start = texts.LastIndexOf((byte)0) + 1;
-            last[i] = ByteText.Of(texts[start..]);
+            last[i] = ByteText.Decode(texts[start..]);
             texts = texts[..start];
         }
 

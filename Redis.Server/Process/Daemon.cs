@@ -37,7 +37,7 @@ internal static partial class Daemon
     /// <exception cref="ConfigurationException">An argument cannot be passed to the child.</exception>
     public static int Launch(IReadOnlyList<string> arguments, string standardInput, TextWriter errors)
     {
-        if (arguments.Any(ByteText.HasBytes))
+        if (arguments.Any(ByteText.HasEscapedBytes))
         {
             throw new ConfigurationException("the command line", 0, "daemonize yes",
                 "an argument is not UTF-8: write it to the configuration file");
@@ -54,7 +54,7 @@ internal static partial class Daemon
         start.Environment[ChildVariable] = "1";
         using Process process = Process.Start(start)!;
         using (Stream input = process.StandardInput.BaseStream)
-            input.Write(ByteText.Bytes(standardInput));
+            input.Write(ByteText.Encode(standardInput));
         using MemoryStream log = new();
         Stream output = process.StandardOutput.BaseStream;
         for (int next = output.ReadByte(); next >= 0; next = output.ReadByte())
@@ -71,7 +71,7 @@ internal static partial class Daemon
 
     /// <summary>
     /// In the child: detaches from the terminal, and returns the stream on which the launcher reads log lines
-    /// until <see cref="LogSink.LeaveStarter"/>. Null in any other process.
+    /// until <see cref="LogSink.DetachFromLauncher"/>. Null in any other process.
     /// </summary>
     public static Stream? Detach()
     {

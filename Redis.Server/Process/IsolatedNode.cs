@@ -18,7 +18,7 @@ internal sealed class IsolatedNode : IIsolatedNode
 
     public CommandContext State { get; }
 
-    public long AppliedIndex => _host.Application.AppliedIndex;
+    public long AppliedIndex => _host.ApplyLoop.AppliedIndex;
 
     public Exception? Failure => _host.Ended.Exception?.InnerException;
 

@@ -54,10 +54,10 @@ internal sealed class NodeProcess(
         try
         {
             await using INode node = create(options, loggers, sink);
-            WrittenText.Report(options.NotUtf8, logger);
+            TextFile.WarnOfInvalidUtf8(options.InvalidUtf8Locations, logger);
             await node.StartAsync().ConfigureAwait(false);
             WritePidFile(logger); // only once the directory is locked
-            sink.LeaveStarter();
+            sink.DetachFromLauncher();
             using IdleCompaction compaction = new(new RuntimeHeap(), () => options.Raft.ElectionTimeout / 4);
             compaction.Start();
             Task end = Task.WhenAny(node.Ended, _stopRequested.Task);
@@ -143,7 +143,7 @@ internal sealed class NodeProcess(
             return;
         try
         {
-            file = options.PathOf(file);
+            file = options.ResolvePath(file);
             File.WriteAllText(file, $"{Environment.ProcessId}\n");
             _pidFile = file;
         }
@@ -188,7 +188,7 @@ internal sealed class NodeProcess(
             ServerVersion.Text, Environment.ProcessId, options.Port, options.Directory);
         foreach (string module in options.LoadedModules)
         {
-            if (LoadedModule.IsRedisRaft(module))
+            if (LoadModuleDirective.IsRedisRaft(module))
                 logger.LogInformation("loadmodule {Module} has no effect: consensus is built in", module);
             else
                 logger.LogWarning("loadmodule {Module} has no effect: this server has no modules", module);

@@ -11,11 +11,11 @@ namespace Redis.Server.Protocol;
 /// </summary>
 internal static class ByteText
 {
-    private const char FirstByte = '\uDC80';
-    private const char LastByte = '\uDCFF';
+    private const char FirstEscape = '\uDC80';
+    private const char LastEscape = '\uDCFF';
     private const char Escape = '\uDC00';
 
-    public static string Of(ReadOnlySpan<byte> bytes)
+    public static string Decode(ReadOnlySpan<byte> bytes)
     {
         if (Utf8.IsValid(bytes))
             return Encoding.UTF8.GetString(bytes);
@@ -39,9 +39,9 @@ internal static class ByteText
     /// <summary>
     /// Converts a string back to bytes. A lone surrogate that escapes no byte becomes U+FFFD, as in .NET's UTF-8.
     /// </summary>
-    public static byte[] Bytes(string text)
+    public static byte[] Encode(string text)
     {
-        if (!text.AsSpan().ContainsAnyInRange(FirstByte, LastByte))
+        if (!text.AsSpan().ContainsAnyInRange(FirstEscape, LastEscape))
             return Encoding.UTF8.GetBytes(text);
 
         byte[] bytes = new byte[Encoding.UTF8.GetMaxByteCount(text.Length)];
@@ -49,7 +49,7 @@ internal static class ByteText
         for (ReadOnlySpan<char> left = text; left.Length > 0;)
         {
             if (Rune.DecodeFromUtf16(left, out Rune rune, out int length) != OperationStatus.Done
-                && left[0] is >= FirstByte and <= LastByte)
+                && left[0] is >= FirstEscape and <= LastEscape)
             {
                 bytes[written++] = (byte)left[0];
             }
@@ -67,15 +67,15 @@ internal static class ByteText
     /// <summary>
     /// Whether the char at an index is an escaped byte rather than the second half of a surrogate pair.
     /// </summary>
-    public static bool IsByte(string text, int at) =>
-        text[at] is >= FirstByte and <= LastByte && (at == 0 || !char.IsHighSurrogate(text[at - 1]));
+    public static bool IsEscapedByte(string text, int at) =>
+        text[at] is >= FirstEscape and <= LastEscape && (at == 0 || !char.IsHighSurrogate(text[at - 1]));
 
     /// <summary>Whether the string contains escaped bytes, which were not valid UTF-8.</summary>
-    public static bool HasBytes(string text)
+    public static bool HasEscapedBytes(string text)
     {
         for (int i = 0; i < text.Length; i++)
         {
-            if (IsByte(text, i))
+            if (IsEscapedByte(text, i))
                 return true;
         }
 

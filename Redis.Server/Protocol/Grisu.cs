@@ -19,8 +19,8 @@ internal static class Grisu
     private const int FirstPower = -348;
     private const int PowerStep = 8;
     private const int PowerCount = 87;
-    private const int LeastExponent = -60;
-    private const int GreatestExponent = -32;
+    private const int MinExponent = -60;
+    private const int MaxExponent = -32;
 
     private static readonly (ulong Significand, int Exponent)[] Powers =
         [.. Enumerable.Range(0, PowerCount).Select(static i => PowerOfTen(FirstPower + (i * PowerStep)))];
@@ -53,40 +53,40 @@ internal static class Grisu
 
     /// <summary>Generates digits until they lie between the boundaries, and returns their count.</summary>
     /// <param name="upper">The scaled upper boundary.</param>
-    /// <param name="room">The distance from the upper boundary to the lower one.</param>
+    /// <param name="delta">The distance from the upper boundary to the lower one.</param>
     /// <param name="distance">The distance from the upper boundary to the exact value.</param>
-    /// <param name="pointAt">The number of fractional bits.</param>
+    /// <param name="fractionBits">The number of fractional bits.</param>
     /// <param name="digits">Receives the digits.</param>
     /// <param name="exponent">The decimal exponent of the scale on entry, and of the last digit on return.</param>
-    private static int Generate(ulong upper, ulong room, ulong distance, int pointAt, Span<byte> digits,
+    private static int Generate(ulong upper, ulong delta, ulong distance, int fractionBits, Span<byte> digits,
         ref int exponent)
     {
-        ulong one = 1UL << pointAt;
-        ulong whole = upper >> pointAt, rest = upper & (one - 1);
+        ulong one = 1UL << fractionBits;
+        ulong whole = upper >> fractionBits, rest = upper & (one - 1);
         int count = 0;
         ulong unit = 1_000_000_000;
         for (int left = 9; left >= 0; left--, unit /= 10)
         {
             Add(whole / unit, digits, ref count);
             whole %= unit;
-            ulong remainder = (whole << pointAt) + rest;
-            if (remainder > room)
+            ulong remainder = (whole << fractionBits) + rest;
+            if (remainder > delta)
                 continue;
             exponent += left;
-            Approach(ref digits[count - 1], remainder, unit << pointAt, room, distance);
+            RoundLastDigit(ref digits[count - 1], remainder, unit << fractionBits, delta, distance);
             return count;
         }
 
         for (ulong scale = 10; ; scale *= 10)
         {
             rest *= 10;
-            room *= 10;
+            delta *= 10;
             exponent--;
-            Add(rest >> pointAt, digits, ref count);
+            Add(rest >> fractionBits, digits, ref count);
             rest &= one - 1;
-            if (rest >= room)
+            if (rest >= delta)
                 continue;
-            Approach(ref digits[count - 1], rest, one, room, distance * scale);
+            RoundLastDigit(ref digits[count - 1], rest, one, delta, distance * scale);
             return count;
         }
     }
@@ -98,9 +98,9 @@ internal static class Grisu
     }
 
     /// <summary>Decrements the last digit while that brings the result closer to the exact value.</summary>
-    private static void Approach(ref byte last, ulong remainder, ulong unit, ulong room, ulong distance)
+    private static void RoundLastDigit(ref byte last, ulong remainder, ulong unit, ulong delta, ulong distance)
     {
-        while (remainder < distance && room - remainder >= unit
+        while (remainder < distance && delta - remainder >= unit
             && (remainder + unit < distance || distance - remainder > remainder + unit - distance))
         {
             last--;
@@ -111,9 +111,9 @@ internal static class Grisu
     private static (ulong Significand, int Exponent, int Power) Scale(int exponent)
     {
         int index = ((int)(-(exponent + PowerCount) * 0.30102999566398114) - FirstPower) / PowerStep;
-        while (exponent + Powers[index].Exponent + 64 < LeastExponent)
+        while (exponent + Powers[index].Exponent + 64 < MinExponent)
             index++;
-        while (exponent + Powers[index].Exponent + 64 > GreatestExponent)
+        while (exponent + Powers[index].Exponent + 64 > MaxExponent)
             index--;
         return (Powers[index].Significand, Powers[index].Exponent, -(FirstPower + (index * PowerStep)));
     }

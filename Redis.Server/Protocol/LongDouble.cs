@@ -106,7 +106,7 @@ internal readonly struct LongDouble
     /// Converts seconds to milliseconds, rounding up. A result that is out of range becomes long.MinValue, as in an x86
     /// conversion.
     /// </summary>
-    public long CeilingOfThousandths()
+    public long ToMillisecondsCeiling()
     {
         if (IsInfinite)
             return long.MinValue;

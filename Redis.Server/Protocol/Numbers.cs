@@ -113,7 +113,7 @@ internal static class Numbers
     /// Formats a double as d2string does since Redis 7.2: an integral value as an integer, and any other with digits
     /// that round-trip, in the notation of fpconv_dtoa. Returns the length.
     /// </summary>
-    public static int FormatDouble(double value, Span<byte> destination, bool hasFewestDigits = false)
+    public static int FormatDouble(double value, Span<byte> destination, bool useShortestDigits = false)
     {
         if (Math.Abs(value) <= long.MaxValue / 2 && value == Math.Floor(value)
             && (value != 0 || !double.IsNegative(value)))
@@ -122,7 +122,7 @@ internal static class Numbers
         }
 
         return double.IsFinite(value) && value != 0
-            ? ShortDouble.Format(value, destination, hasFewestDigits) : FormatLongDouble(value, destination);
+            ? ShortDouble.Format(value, destination, useShortestDigits) : FormatLongDouble(value, destination);
     }
 
     /// <summary>printf's %.17g, "inf" and "-inf": how Redis 7.0 writes a double. Returns the length.</summary>

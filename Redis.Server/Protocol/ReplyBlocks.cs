@@ -23,24 +23,24 @@ internal sealed class ReplyBlocks
         Length += length;
     }
 
-    /// <summary>Inserts bytes at the offset <paramref name="place"/>, which must be within the blocks.</summary>
-    public void Insert(int place, ReadOnlySpan<byte> bytes)
+    /// <summary>Inserts bytes at the offset <paramref name="offset"/>, which must be within the blocks.</summary>
+    public void Insert(int offset, ReadOnlySpan<byte> bytes)
     {
         int index = _blocks.Count - 1;
         int start = Length - _blocks[index].Length;
-        while (start > place)
+        while (start > offset)
             start -= _blocks[--index].Length;
 
         // Split the block at the offset. The second part starts with the inserted bytes.
         Block divided = _blocks[index];
-        ReadOnlySpan<byte> rest = divided.Bytes[(place - start)..];
+        ReadOnlySpan<byte> rest = divided.Bytes[(offset - start)..];
         byte[] buffer = BufferPool.Rent(bytes.Length + rest.Length);
         bytes.CopyTo(buffer);
         rest.CopyTo(buffer.AsSpan(bytes.Length));
         Block inserted = new(buffer, bytes.Length + rest.Length);
-        if (place > start)
+        if (offset > start)
         {
-            _blocks[index] = divided with { Length = place - start };
+            _blocks[index] = divided with { Length = offset - start };
             _blocks.Insert(index + 1, inserted);
         }
         else

@@ -11,7 +11,7 @@ internal static class ReplyLength
         long left = 1;
         while (left > 0)
         {
-            (int line, long content, long items) = Head(reply[length..]);
+            (int line, long content, long items) = ParseHeader(reply[length..]);
             left += items - 1;
             length = content <= reply.Length - length - line
                 ? length + line + (int)content
@@ -24,19 +24,19 @@ internal static class ReplyLength
     /// <summary>
     /// Returns the header length and element count of an array, or null for a null array or any other type.
     /// </summary>
-    public static (int Line, int Items)? OfArrayHead(ReadOnlySpan<byte> reply)
+    public static (int Line, int Items)? ParseArrayHeader(ReadOnlySpan<byte> reply)
     {
         if (reply is not [(byte)'*', not (byte)'-', ..])
             return null;
 
-        (int line, _, long items) = Head(reply);
+        (int line, _, long items) = ParseHeader(reply);
         return (line, (int)items);
     }
 
     /// <summary>
     /// Parses a value's header line: its length, the payload bytes that follow it, and the number of nested values.
     /// </summary>
-    private static (int Line, long Content, long Items) Head(ReadOnlySpan<byte> value)
+    private static (int Line, long Content, long Items) ParseHeader(ReadOnlySpan<byte> value)
     {
         int line = value.IndexOf("\r\n"u8) + 2;
         if (line < 3)

@@ -43,7 +43,7 @@ internal sealed class RequestParser
     public string? Error { get; private set; }
 
     /// <summary>After <see cref="ParseStatus.Incomplete"/>: the request has at least this many bytes.</summary>
-    public int Needed { get; private set; }
+    public int MinRequestLength { get; private set; }
 
     /// <summary>Number of arguments of the complete request.</summary>
     public int Count => _count;
@@ -288,7 +288,7 @@ internal sealed class RequestParser
 
     private ParseStatus NeedAtLeast(int bytes)
     {
-        Needed = bytes;
+        MinRequestLength = bytes;
         return ParseStatus.Incomplete;
     }
 

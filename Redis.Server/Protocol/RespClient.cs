@@ -12,7 +12,7 @@ namespace Redis.Server.Protocol;
 internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
 {
     /// <summary>How long the blocking methods wait for a reply.</summary>
-    public TimeSpan Patience { get; init; } = Timeout.InfiniteTimeSpan;
+    public TimeSpan ReplyTimeout { get; init; } = Timeout.InfiniteTimeSpan;
 
     /// <summary>Encodes a command.</summary>
     public static byte[] Request(params IReadOnlyList<string> words)
@@ -31,7 +31,7 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
     /// <inheritdoc cref="Call(IReadOnlyList{string})"/>
     public RespReply Call(ReadOnlyMemory<byte> request)
     {
-        using CancellationTokenSource timeout = new(Patience);
+        using CancellationTokenSource timeout = new(ReplyTimeout);
         return CallAsync(request, timeout.Token).GetAwaiter().GetResult();
     }
 
@@ -183,7 +183,7 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
         try
         {
             return operation.IsCompletedSuccessfully
-                ? operation.Result : operation.AsTask().WaitAsync(Patience).GetAwaiter().GetResult();
+                ? operation.Result : operation.AsTask().WaitAsync(ReplyTimeout).GetAwaiter().GetResult();
         }
         catch (Exception exception) when (exception is TimeoutException || IsConnectionFailure(exception))
         {

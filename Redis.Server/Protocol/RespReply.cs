@@ -13,11 +13,11 @@ internal sealed record RespReply(string Text, IReadOnlyList<RespReply> Items, bo
     /// <summary>
     /// Whether the node is not a ready leader. The request had no effect and can be retried elsewhere.
     /// </summary>
-    public bool IsOfNonLeader => IsError && (Text == "ERR not leader"
+    public bool IsFromNonLeader => IsError && (Text == "ERR not leader"
         || Text.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TRYAGAIN" or "LOADING" or "NOTLEADER");
 
     /// <summary>Whether the outcome of the request is unknown.</summary>
-    public bool IsInDoubt => IsError && Text.StartsWith("TIMEOUT", StringComparison.Ordinal);
+    public bool IsOutcomeUnknown => IsError && Text.StartsWith("TIMEOUT", StringComparison.Ordinal);
 
     public override string ToString() => Items.Count > 0 ? string.Join(' ', Items) : Text;
 }

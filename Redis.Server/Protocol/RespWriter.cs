@@ -15,7 +15,7 @@ internal delegate void ErrorListener(ReadOnlySpan<byte> text);
 internal sealed class RespWriter : IDisposable
 {
     private const int InitialSize = 256;
-    private const int KeptSize = 64 * 1024;
+    private const int MaxRetainedSize = 64 * 1024;
 
     private byte[] _buffer = [];
     private int _length;
@@ -28,7 +28,7 @@ internal sealed class RespWriter : IDisposable
     /// Whether a long reply is kept in blocks, which <see cref="MoveTo"/> passes on without copying, instead of in one
     /// growing buffer.
     /// </summary>
-    public bool IsInBlocks
+    public bool UsesBlocks
     {
         get => _blocks is not null;
         init => _blocks = value ? new ReplyBlocks() : null;
@@ -38,12 +38,12 @@ internal sealed class RespWriter : IDisposable
     /// Whether replies have the format of Redis 7.0. Scripts can store the replies that they get, so they must get this
     /// format while members of release 0.1.0 run them too.
     /// </summary>
-    public bool Speaks70 { get; set; }
+    public bool UsesRedis70Format { get; set; }
 
     /// <summary>
     /// Whether doubles use the shortest digits instead of Grisu2's, as in scripts of earlier releases.
     /// </summary>
-    public bool HasFewestDigits { get; set; }
+    public bool UsesShortestDigits { get; set; }
 
     /// <summary>
     /// Whether output is discarded because no client reads it (a follower applying an entry, CLIENT REPLY OFF).
@@ -60,25 +60,25 @@ internal sealed class RespWriter : IDisposable
     /// Whether the reply may be dropped when memory runs out. True for a client's reply, but not for one that a script
     /// consumes.
     /// </summary>
-    public bool IsExpendable { get; set; }
+    public bool CanBeDropped { get; set; }
 
     /// <summary>
     /// The length above which the reply is dropped and deferred. The caller then regenerates it where it does not delay
     /// other clients.
     /// </summary>
-    public int LongestNow { get; set; } = int.MaxValue;
+    public int DeferralThreshold { get; set; } = int.MaxValue;
 
-    /// <summary>Whether the reply was dropped for exceeding <see cref="LongestNow"/>.</summary>
-    public bool IsPutOff { get; private set; }
+    /// <summary>Whether the reply was dropped for exceeding <see cref="DeferralThreshold"/>.</summary>
+    public bool IsDeferred { get; private set; }
 
     /// <summary>
-    /// Whether the reply was dropped as too long (<see cref="MayGrowTo"/>, <see cref="LongestNow"/>). Output is
+    /// Whether the reply was dropped as too long (<see cref="MayGrowTo"/>, <see cref="DeferralThreshold"/>). Output is
     /// discarded until <see cref="Clear"/>.
     /// </summary>
-    public bool IsCutOff { get; private set; }
+    public bool IsDropped { get; private set; }
 
     /// <summary>Whether the reply was dropped because memory ran out.</summary>
-    public bool LacksMemory { get; private set; }
+    public bool IsOutOfMemory { get; private set; }
 
     /// <summary>Called with the text of every error reply, even while muted.</summary>
     public ErrorListener? ErrorWritten { get; set; }
@@ -118,7 +118,7 @@ internal sealed class RespWriter : IDisposable
         where TQueue : IReplyQueue
     {
         _blocks?.MoveTo(queue);
-        if (_length > KeptSize)
+        if (_length > MaxRetainedSize)
         {
             queue.Append(_buffer, _length);
             _buffer = [];
@@ -137,11 +137,11 @@ internal sealed class RespWriter : IDisposable
         _length = 0;
         _blocks?.Clear();
         ErrorCount = 0;
-        IsMuted &= !IsCutOff;
-        IsCutOff = false;
-        IsPutOff = false;
-        LacksMemory = false;
-        if (_buffer.Length > KeptSize)
+        IsMuted &= !IsDropped;
+        IsDropped = false;
+        IsDeferred = false;
+        IsOutOfMemory = false;
+        if (_buffer.Length > MaxRetainedSize)
             Dispose();
     }
 
@@ -228,7 +228,7 @@ internal sealed class RespWriter : IDisposable
     {
         if (IsMuted)
             return;
-        if (value.Length > KeptSize && _blocks is not null)
+        if (value.Length > MaxRetainedSize && _blocks is not null)
         {
             NumberLine((byte)'$', value.Length);
             Raw(value);
@@ -266,7 +266,7 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>Writes text as a bulk string, encoded by <see cref="ByteText"/>.</summary>
-    public void BulkString(string value) => BulkString(ByteText.Bytes(value));
+    public void BulkString(string value) => BulkString(ByteText.Encode(value));
 
     /// <summary>Writes an integer's decimal digits as a bulk string.</summary>
     [SkipLocalsInit]
@@ -376,14 +376,14 @@ internal sealed class RespWriter : IDisposable
     {
         if (IsMuted)
             return;
-        while (reply.Length > KeptSize && _blocks is not null)
+        while (reply.Length > MaxRetainedSize && _blocks is not null)
         {
             int part = Math.Min(reply.Length, _length < ReplyBlocks.BlockSize
                 ? ReplyBlocks.BlockSize - _length : ReplyBlocks.BlockSize);
             reply[..part].CopyTo(Reserve(part));
             _length += part;
             reply = reply[part..];
-            if (IsCutOff)
+            if (IsDropped)
                 return;
         }
 
@@ -397,13 +397,13 @@ internal sealed class RespWriter : IDisposable
     public int BeginDeferred() => Length;
 
     /// <summary>
-    /// Inserts the header of the aggregate that began at <paramref name="place"/> in front of its elements.
+    /// Inserts the header of the aggregate that began at <paramref name="offset"/> in front of its elements.
     /// </summary>
-    /// <param name="place">What <see cref="BeginDeferred"/> returned.</param>
+    /// <param name="offset">What <see cref="BeginDeferred"/> returned.</param>
     /// <param name="kind">'*' for an array, '~' for a set, '%' for a map. Sets and maps become arrays in RESP2.</param>
     /// <param name="count">The number of elements, or of pairs for a map.</param>
     [SkipLocalsInit]
-    public void EndDeferred(int place, char kind, int count)
+    public void EndDeferred(int offset, char kind, int count)
     {
         if (IsMuted)
             return;
@@ -412,26 +412,26 @@ internal sealed class RespWriter : IDisposable
         int size = 1 + Numbers.FormatInteger(Version != 3 && kind == '%' ? count * 2L : count, header[1..]);
         header[size++] = (byte)'\r';
         header[size++] = (byte)'\n';
-        if (_blocks is { } blocks && place < blocks.Length)
+        if (_blocks is { } blocks && offset < blocks.Length)
         {
-            blocks.Insert(place, header[..size]);
+            blocks.Insert(offset, header[..size]);
             return;
         }
 
         int before = Length - _length;
         Reserve(size);
-        if (IsCutOff)
+        if (IsDropped)
             return;
         if (Length - _length > before)
         {
             // Reserve moved the full buffer into the blocks, so the header goes there.
-            _blocks!.Insert(place, header[..size]);
+            _blocks!.Insert(offset, header[..size]);
             return;
         }
 
-        place -= before;
-        _buffer.AsSpan(place, _length - place).CopyTo(_buffer.AsSpan(place + size));
-        header[..size].CopyTo(_buffer.AsSpan(place));
+        offset -= before;
+        _buffer.AsSpan(offset, _length - offset).CopyTo(_buffer.AsSpan(offset + size));
+        header[..size].CopyTo(_buffer.AsSpan(offset));
         _length += size;
     }
 
@@ -471,7 +471,7 @@ internal sealed class RespWriter : IDisposable
     }
 
     private int Format(double value, Span<byte> digits) =>
-        Speaks70 ? Numbers.FormatLongDouble(value, digits) : Numbers.FormatDouble(value, digits, HasFewestDigits);
+        UsesRedis70Format ? Numbers.FormatLongDouble(value, digits) : Numbers.FormatDouble(value, digits, UsesShortestDigits);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Span<byte> Reserve(int size)
@@ -484,14 +484,14 @@ internal sealed class RespWriter : IDisposable
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void Grow(int size)
     {
-        if ((long)Length + size > LongestNow && !IsCutOff)
+        if ((long)Length + size > DeferralThreshold && !IsDropped)
         {
-            CutOff();
-            IsPutOff = true;
+            Drop();
+            IsDeferred = true;
         }
 
-        if (MayGrowTo is { } mayGrowTo && Length > KeptSize && !mayGrowTo((long)Length + size))
-            CutOff();
+        if (MayGrowTo is { } mayGrowTo && Length > MaxRetainedSize && !mayGrowTo((long)Length + size))
+            Drop();
         bool isFull = _blocks is not null && _length > 0 && _length + (long)size > ReplyBlocks.BlockSize;
         long maxSize = _blocks is null ? Array.MaxLength : ReplyBlocks.BlockSize;
         long doubled = isFull ? maxSize : Math.Min(maxSize, Math.Max(_buffer.Length * 2L, InitialSize));
@@ -501,10 +501,10 @@ internal sealed class RespWriter : IDisposable
         {
             larger = BufferPool.Rent((int)Math.Max(needed, doubled));
         }
-        catch (OutOfMemoryException) when (IsExpendable && Length > 0)
+        catch (OutOfMemoryException) when (CanBeDropped && Length > 0)
         {
-            CutOff();
-            LacksMemory = true;
+            Drop();
+            IsOutOfMemory = true;
             isFull = false;
             larger = BufferPool.Rent(size);
         }
@@ -527,10 +527,10 @@ internal sealed class RespWriter : IDisposable
     /// <summary>
     /// Drops the reply and mutes the writer. The write in progress still gets a buffer, because its caller expects one.
     /// </summary>
-    private void CutOff()
+    private void Drop()
     {
         Dispose();
-        IsCutOff = true;
+        IsDropped = true;
         IsMuted = true;
     }
 }

@@ -8,21 +8,21 @@ internal static class ShortDouble
     /// <summary>Writes the number; returns the length.</summary>
     /// <param name="value">A finite, non-zero number.</param>
     /// <param name="destination">Receives the text.</param>
-    /// <param name="hasFewestDigits">
+    /// <param name="useShortestDigits">
     /// Whether to use the shortest digits instead of those of <see cref="Grisu"/>.
     /// </param>
-    public static int Format(double value, Span<byte> destination, bool hasFewestDigits = false)
+    public static int Format(double value, Span<byte> destination, bool useShortestDigits = false)
     {
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
         int exponent;
-        if (hasFewestDigits)
+        if (useShortestDigits)
             exponent = Split(Math.Abs(value), ref digits);
         else
             digits = digits[..Grisu.Write(Math.Abs(value), digits, out exponent)];
 
         int sign = value < 0 ? 1 : 0;
         destination[0] = (byte)'-';
-        return sign + Lay(digits, exponent, destination[sign..]);
+        return sign + WriteNotation(digits, exponent, destination[sign..]);
     }
 
     /// <summary>
@@ -52,7 +52,7 @@ internal static class ShortDouble
         return exponent;
     }
 
-    private static int Lay(ReadOnlySpan<byte> digits, int exponent, Span<byte> destination)
+    private static int WriteNotation(ReadOnlySpan<byte> digits, int exponent, Span<byte> destination)
     {
         int scientific = digits.Length + exponent - 1;
         if (exponent >= 0 && scientific < digits.Length + 7)
@@ -63,7 +63,7 @@ internal static class ShortDouble
         }
 
         if (exponent < 0 && (exponent > -7 || Math.Abs(scientific) < 4))
-            return LayPlain(digits, exponent, destination);
+            return WriteFixedNotation(digits, exponent, destination);
         destination[0] = digits[0];
         int length = 1;
         if (digits.Length > 1)
@@ -78,7 +78,7 @@ internal static class ShortDouble
         return length + Numbers.FormatInteger(Math.Abs(scientific), destination[length..]);
     }
 
-    private static int LayPlain(ReadOnlySpan<byte> digits, int exponent, Span<byte> destination)
+    private static int WriteFixedNotation(ReadOnlySpan<byte> digits, int exponent, Span<byte> destination)
     {
         int whole = digits.Length + exponent;
         if (whole > 0)

@@ -28,7 +28,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
             && mesh.Links.Any(static link => link.Version is >= GroupVersion.Oldest and < GroupVersion.Newest);
 
     /// <summary>Proposes an increase if all members support one. Any thread.</summary>
-    public void Offer()
+    public void ProposeIfDue()
     {
         if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)
             return;
@@ -38,13 +38,13 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         common = Math.Max(common, GroupVersion.OldestPeer);
         int before = Volatile.Read(ref _proposed);
         if (common > Version && Interlocked.CompareExchange(ref _proposed, common, before) == before
-            && !consensus.ProposePayload([EntryPayload.Version, (byte)common], Settle))
+            && !consensus.ProposeAsLeader([EntryPayload.Version, (byte)common], OnResolved))
         {
             Volatile.Write(ref _proposed, 0);
         }
     }
 
-    private void Settle(ProposalFate fate)
+    private void OnResolved(ProposalFate fate)
     {
         if (fate != ProposalFate.Committed)
             Volatile.Write(ref _proposed, 0);

@@ -5,7 +5,7 @@ namespace Redis.Server;
 
 /// <summary>Handles the completed and failed syncs of the log, on the log's thread.</summary>
 internal sealed class LogEvents(
-    Consensus consensus, Application application, CommandMeter meter, Action<Exception> fail, ServerOptions options,
+    Consensus consensus, ServerApplyLoop application, CommandMeter meter, Action<Exception> fail, ServerOptions options,
     ILogger logger)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);

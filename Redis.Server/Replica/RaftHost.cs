@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// Connects the Redis state machine to a <see cref="RaftReplica"/>: it creates the parts between them, and does their
 /// periodic work.
 /// </summary>
-internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, IPeerHost, IDisposable
+internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IPeerHost, IDisposable
 {
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
@@ -21,7 +21,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
     private readonly CoreOptions _coreOptions;
     private readonly Completion _ended = new();
     private readonly ClusterClock _time;
-    private readonly OrphanedWaits _orphans;
+    private readonly WaiterReconciler _orphans;
     private readonly GroupUpgrade _upgrade;
     private int _retired;
 
@@ -39,20 +39,20 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         Self = new NodeIdentity(options, () => States!.Files, () => GroupVersion);
         Meter = new CommandMeter(options);
         TimeProvider time = Platform.Time;
-        _time = new ClusterClock(() => Clocks.Agreed, time.Milliseconds);
+        _time = new ClusterClock(() => Clocks.MajorityTime, time.Milliseconds);
         CommandRunner engine = new(context, Meter, exception => _logger.LogCritical(
             exception, "Entry {Entry} failed because of a bug. Please report the following", context.Entry));
-        Application = new Application(engine, Meter, users, this);
+        ApplyLoop = new ServerApplyLoop(engine, Meter, users, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         Pause = new ElectionPause(options.Raft);
-        SnapshotLoading loading = new(context, Application, options, _logger);
-        SnapshotFormat = new RdbSnapshots(Application, loading, Admission, Pause, Self, context, options);
+        RdbLoader loading = new(context, ApplyLoop, options, _logger);
+        SnapshotFormat = new RdbSnapshots(ApplyLoop, loading, Admission, Pause, Self, context, options);
         ReplicaOptions settings = new()
         {
-            ProposalHeader = NamedPayload.Names,
+            ProposalHeader = ProposalIdPayload.Names,
             PoolsPayloads = true,
-            DigestSource = new ServerDigests(Application, context, options.Raft),
+            DigestSource = new ServerDigests(ApplyLoop, context, options.Raft),
             ConfigureLog = log =>
                 log with { MaxCacheBytes = options.Raft.LogMaxCacheSize, Fsync = options.Raft.LogFsync },
             WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
@@ -60,14 +60,14 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
             Tracing = tracing,
         };
         Consensus = new Consensus(
-            Application,
+            ApplyLoop,
             Mesh,
             Pause,
             ProxyCounters,
             this,
             Admission,
             new SlotRedirection(() => Router?.Topology, context.Table),
-            new WatchCheck(Application, context.Table),
+            new LegacyWatchCheck(ApplyLoop, context.Table),
             new WriteAdmission(context.Table, this),
             () => _time.Now,
             options.Raft,
@@ -78,15 +78,15 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         NodeClient = new NodeClient(options, dial);
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
-        _orphans = new OrphanedWaits(Application, Consensus, Self, context, options.Raft, time);
-        Application.Blocked.Reconciler = _orphans;
-        LogEvents = new LogEvents(Consensus, Application, Meter, Fail, options, _logger);
-        ClusterFounding founding = new(
-            Consensus, Application, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
+        _orphans = new WaiterReconciler(ApplyLoop, Consensus, Self, context, options.Raft, time);
+        ApplyLoop.Blocked.Reconciler = _orphans;
+        LogEvents = new LogEvents(Consensus, ApplyLoop, Meter, Fail, options, _logger);
+        ClusterBootstrap founding = new(
+            Consensus, ApplyLoop, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
             Snapshots, options);
-        States = new NodeStates(
+        States = new NodeStartup(
             Consensus, Admission, Self, loading, founding, Membership, LogEvents, _coreOptions, Fail, options, _logger);
-        Application.ApplyDelay = options.Raft.Failures.LogDelayApply;
+        ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
         Replica.Scrubber.Interval = options.Raft.ScrubInterval;
         Replica.LogSynced += LogEvents.OnSynced;
@@ -101,7 +101,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     public CommandMeter Meter { get; }
 
-    public Application Application { get; }
+    public ServerApplyLoop ApplyLoop { get; }
 
     public Consensus Consensus { get; }
 
@@ -117,9 +117,9 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
 
-    public bool AnswersClients => _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.Names;
+    public bool ForwardsRequests => _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.ProposalIds;
 
-    public bool IsHeldBack => _upgrade.IsHeldBack;
+    public bool HasOlderMember => _upgrade.IsHeldBack;
 
     public PeerMesh Mesh { get; }
 
@@ -141,13 +141,13 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     public long Time => _time.Now;
 
-    public long NextEntryTime => Math.Max(_time.Now, Application.ClusterTime);
+    public long NextEntryTime => Math.Max(_time.Now, ApplyLoop.ClusterTime);
 
     public SnapshotManager Snapshots => Replica.Snapshots;
 
     public RdbSnapshots SnapshotFormat { get; }
 
-    public NodeStates States { get; }
+    public NodeStartup States { get; }
 
     public SyncStatistics? Syncs => States.Files?.Log?.Statistics;
 
@@ -159,7 +159,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
         remove => LogEvents.SyncMeasured -= value;
     }
 
-    public long BackpressureCount => Consensus.Intake.HeldBack;
+    public long BackpressureCount => Consensus.Backpressure.HoldCount;
 
     public long SnapshotBytesReceived => States.Files?.Snapshots.ReceivedBytes ?? 0;
 
@@ -172,7 +172,7 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     public GroupView Group => GroupView.Of(Consensus, Self);
 
-    /// <summary>Opens the data directory (<see cref="NodeStates.Open"/>), and starts the clock.</summary>
+    /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts the clock.</summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
     {
@@ -182,13 +182,13 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => SharedOptions.Override(change);
 
-    public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(Application.AppliedIndex));
+    public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(ApplyLoop.AppliedIndex));
 
-    public void IntroduceAnew() => Consensus.Step(server => Mesh.IntroduceAnew(server.Configuration, Self.NodeId));
+    public void AnnounceAddress() => Consensus.Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
 
-    public Task RoomAsync()
+    public Task WaitForCapacityAsync()
     {
-        Task room = Consensus.Intake.RoomAsync();
+        Task room = Consensus.Backpressure.WaitForCapacityAsync();
         return room.IsCompleted && Router is { } router ? router.WaitForCapacityAsync() : room;
     }
 
@@ -200,24 +200,24 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
     {
         Consensus.Step(server => server.RecoverAlone());
         long last = Consensus.Read((server, _) => server.Cursors.Last, 0L);
-        while (Application.AppliedIndex < last && !Ended.IsCompleted)
+        while (ApplyLoop.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
-        Application.Invoke(_context.Replacement.DropCopy); // the rest of it is lost with the other members
+        ApplyLoop.Invoke(_context.Replacement.DropCopy); // the rest of it is lost with the other members
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
 
-    public bool WasRemoved(int nodeId) => Consensus.ConfigurationAt(Application.AppliedIndex).HasRemoved(nodeId);
+    public bool WasRemoved(int nodeId) => Consensus.ConfigurationAt(ApplyLoop.AppliedIndex).HasRemoved(nodeId);
 
-    public void Retire()
+    public void OnRemoved()
     {
         if (Interlocked.Exchange(ref _retired, 1) == 0)
         {
             _logger.LogWarning("This node was removed from cluster {ClusterId}", Self.ClusterId);
 
             // The client that asked for the removal gets its reply first, unless the apply loop is stuck.
-            Application.AfterReplies(() => _ended.TrySetResult());
+            ApplyLoop.AfterReplies(() => _ended.TrySetResult());
             Platform.Delay(GraceForReplies).ConfigureAwait(false).GetAwaiter().OnCompleted(() => _ended.TrySetResult());
         }
     }
@@ -277,21 +277,21 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     bool IPeerHost.HasLanes(int version) => true;
 
-    IReadOnlyList<string> IPeerHost.NamedAddresses => Membership.SeedAddresses;
+    IReadOnlyList<string> IPeerHost.SeedAddresses => Membership.SeedAddresses;
 
-    byte[] IConsensusHost.MemoryRefusal => MemoryRefusal.Of(_context.Databases);
+    byte[] IConsensusHost.MemoryRefusal => OutOfMemoryReply.Of(_context.Databases);
 
-    bool IConsensusHost.KnowsNames => GroupVersion >= Engine.GroupVersion.Names;
+    bool IConsensusHost.SupportsProposalIds => GroupVersion >= Engine.GroupVersion.ProposalIds;
 
     DiskBudget IConsensusHost.Disk => Replica.Disk;
 
     /// <summary>The periodic interval, or less if a key expires or a blocked command times out earlier.</summary>
     TimeSpan IConsensusHost.TickInterval => TimeSpan.FromMilliseconds(
-        Math.Clamp(Application.NextDueTime - _time.Now + 1, 0, (long)_options.Raft.PeriodicInterval.TotalMilliseconds));
+        Math.Clamp(ApplyLoop.NextDueTime - _time.Now + 1, 0, (long)_options.Raft.PeriodicInterval.TotalMilliseconds));
 
     void IConsensusHost.OnLogFailed(Exception exception) => LogEvents.OnFailed(exception);
 
-    IApplyLoop IServerHost.Application => Application;
+    IApplyLoop IServerHost.ApplyLoop => ApplyLoop;
 
     LoadingProgress IServerHost.Loading => States.Loading;
 
@@ -299,16 +299,16 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
 
     long IRequestHost.BusyThreshold => (long)_options.Data.BusyReplyThreshold.TotalMilliseconds;
 
-    void IApplicationHost.Progressed() => Consensus.Progressed();
+    void IApplyLoopHost.OnApplied() => Consensus.OnApplied();
 
-    void IRequestHost.LiftBound(bool isLifted) => Consensus.Step(server =>
+    void IRequestHost.LiftUnappliedLimit(bool isLifted) => Consensus.Step(server =>
         server.Options = isLifted ? server.Options with { MaxUnappliedBytes = long.MaxValue } : _coreOptions.Current);
 
-    void IApplicationHost.ConfigurationApplied(ClusterConfiguration configuration)
+    void IApplyLoopHost.OnConfigurationApplied(ClusterConfiguration configuration)
     {
-        Membership.OnConfigurationApplied(Consensus.ConfigurationAt(Application.AppliedIndex), configuration);
+        Membership.OnConfigurationApplied(Consensus.ConfigurationAt(ApplyLoop.AppliedIndex), configuration);
         if (configuration.HasRemoved(Self.NodeId))
-            Retire();
+            OnRemoved();
     }
 
     public long ReadTime() =>
@@ -317,27 +317,27 @@ internal sealed class RaftHost : IServerHost, IApplicationHost, IConsensusHost, 
     private void Tick()
     {
         if (Consensus.State.Role == RaftRole.Leader)
-            _time.Reached(Application.ClusterTime);
+            _time.Reached(ApplyLoop.ClusterTime);
         else
             _time.Follow();
 
         Consensus.TickIfDue();
-        Application.GiveBackMemory();
-        _orphans.Look();
+        ApplyLoop.GiveBackMemory();
+        _orphans.OnTick();
         Ticked?.Invoke();
-        if (Application.LastApplied.Term == Consensus.State.Term)
+        if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
         {
             // Before an entry of this term is applied, the log may hold newer options or a newer version.
-            SharedOptions.Offer();
-            _upgrade.Offer();
+            SharedOptions.ProposeIfChanged();
+            _upgrade.ProposeIfDue();
         }
     }
 
     private void ApplyOptions()
     {
         Membership.Options = MembershipHost.OptionsFrom(_options.Raft);
-        SharedOptions.Offer();
-        Application.ApplyDelay = _options.Raft.Failures.LogDelayApply;
+        SharedOptions.ProposeIfChanged();
+        ApplyLoop.ApplyDelay = _options.Raft.Failures.LogDelayApply;
         Replica.Scrubber.Interval = _options.Raft.ScrubInterval;
         Consensus.Step(server =>
         {

@@ -3,7 +3,7 @@ using System.Text;
 namespace Redis.Server;
 
 /// <summary>Computes the digests that the members compare, in slices on the apply loop.</summary>
-internal sealed class ServerDigests(Application application, CommandContext context, RaftSection options)
+internal sealed class ServerDigests(ServerApplyLoop application, CommandContext context, RaftSection options)
     : IDigestSource
 {
     // About a quarter of a millisecond of work, which is how long a request may have to wait for a slice.

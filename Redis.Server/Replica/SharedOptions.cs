@@ -15,11 +15,11 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
     public void Override(Func<DataOptions, DataOptions> change)
     {
         _overrides = change(_overrides);
-        Offer();
+        ProposeIfChanged();
     }
 
     /// <summary>On the leader: proposes this node's options if they differ from the group's. Any thread.</summary>
-    public void Offer()
+    public void ProposeIfChanged()
     {
         if (consensus.State.Role != RaftRole.Leader)
             return;
@@ -30,7 +30,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
 
         Volatile.Write(ref _proposed, wanted);
         byte[] payload = [EntryPayload.Options, .. DataOptionsCodec.Encode(wanted)];
-        if (!consensus.ProposePayload(payload, _ => Forget(wanted)))
+        if (!consensus.ProposeAsLeader(payload, _ => Forget(wanted)))
             Forget(wanted);
     }
 

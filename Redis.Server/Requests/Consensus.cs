@@ -6,12 +6,12 @@ namespace Redis.Server;
 /// <summary>
 /// The adapter between the server and its <see cref="RaftReplica{TWaiter}"/>. Requests go in through
 /// <see cref="RequestSubmitter"/>. Committed entries, confirmed reads and failures come out through the callbacks,
-/// which run under the consensus lock and only queue work for the <see cref="Application"/>.
+/// which run under the consensus lock and only queue work for the <see cref="ServerApplyLoop"/>.
 /// </summary>
 internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposable
 {
     private readonly IConsensusHost _host;
-    private readonly Application _application;
+    private readonly ServerApplyLoop _application;
     private readonly Admission _admission;
     private readonly PeerMesh _mesh;
     private readonly Func<long> _clock;
@@ -25,8 +25,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     private bool _awaitsGroupVersion;
 
     public Consensus(
-        Application application, PeerMesh mesh, ElectionPause pause, ProxyCounters counters, IConsensusHost host,
-        Admission admission, SlotRedirection redirection, WatchCheck watchCheck,
+        ServerApplyLoop application, PeerMesh mesh, ElectionPause pause, ProxyCounters counters, IConsensusHost host,
+        Admission admission, SlotRedirection redirection, LegacyWatchCheck watchCheck,
         WriteAdmission writeAdmission, Func<long> clock, RaftSection options, ReplicaOptions settings,
         ISnapshotFormat snapshots)
     {
@@ -42,9 +42,9 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         Replica = new RaftReplica<Proposer>(
             settings, this, application, snapshots, mesh, new ForwardingRules(watchCheck, writeAdmission));
         Replica.StateChanged += OnStateChanged;
-        Intake = new IntakeBound(() => options.ProxyResponseTimeout, Platform.Time);
+        Backpressure = new WriteBackpressure(() => options.ProxyResponseTimeout, Platform.Time);
         _submitter = new RequestSubmitter(Replica, application, pause, counters, admission, redirection, watchCheck,
-            writeAdmission, Intake, host, options, _tracing);
+            writeAdmission, Backpressure, host, options, _tracing);
     }
 
     public RaftReplica<Proposer> Replica { get; }
@@ -55,17 +55,17 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     public event Action<RaftChange>? StateChanged;
 
-    public bool IsCurrent =>
+    public bool IsUpToDateLeader =>
         Read((server, _) => server.Role == RaftRole.Leader && _submitter.HasAppliedRecoveredLog(server), false);
 
-    public IntakeBound Intake { get; }
+    public WriteBackpressure Backpressure { get; }
 
     public ReplicaCounters Counters => Replica.Counters;
 
     public int PendingEntryCount => Replica.PendingCount;
 
-    /// <summary>The session id in this node's proposal ids (<see cref="NamedPayload"/>).</summary>
-    public long Run => Replica.Session;
+    /// <summary>The session id in this node's proposal ids (<see cref="ProposalIdPayload"/>).</summary>
+    public long Session => Replica.Session;
 
     /// <inheritdoc cref="RaftReplica{TWaiter}.LeaderTime"/>
     public long? LeaderTime => Replica.LeaderTime;
@@ -85,13 +85,13 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     public void Stop()
     {
         Replica.Stop();
-        Replica.Synchronize(() => Intake.Update(0));
+        Replica.Synchronize(() => Backpressure.Update(0));
         _application.Signal();
     }
 
     public void Submit(RequestStream stream) => _submitter.Submit(stream);
 
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
         Replica.Receive(from, frame, scratch);
 
     /// <summary>Called after the handshake of a peer's connection.</summary>
@@ -110,7 +110,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         Replica.Disconnected(from);
         Step(server =>
         {
-            if (_application.Waiters > 0 && !_mesh.HasInbound(from))
+            if (_application.WaiterCount > 0 && !_mesh.HasInbound(from))
                 EndWaitsOf(server, from);
         });
     }
@@ -124,16 +124,16 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         Replica.Propose(propose, new Proposer(null, 0, done));
 
     /// <inheritdoc cref="RaftReplica{TWaiter}.CountCopies"/>
-    public (bool IsLocal, int Others) HowManyHold(long index) => Replica.CountCopies(index);
+    public (bool IsLocal, int Others) CountCopies(long index) => Replica.CountCopies(index);
 
-    public bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done) => ProposePayload(payload, done)
-        || (_host.KnowsNames && Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: true));
+    public bool ProposeViaLeader(byte[] payload, Action<ProposalFate> done) => ProposeAsLeader(payload, done)
+        || (_host.SupportsProposalIds && Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: true));
 
     /// <summary>
-    /// Like <see cref="ProposeAnywhere"/>, but without a leader the entry waits for one, ahead of later writes.
+    /// Like <see cref="ProposeViaLeader"/>, but without a leader the entry waits for one, ahead of later writes.
     /// </summary>
-    public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.KnowsNames
-        ? Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: false) : ProposePayload(payload, done);
+    public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.SupportsProposalIds
+        ? Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: false) : ProposeAsLeader(payload, done);
 
     public void ProposeAgain(RequestStream stream, byte[] payload)
     {
@@ -142,11 +142,11 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         Replica.TryPropose(payload, new Proposer(stream, request.Number), needsLeader: false);
     }
 
-    public bool CatchUp(Action<bool> done) =>
+    public bool ReadBarrier(Action<bool> done) =>
         Replica.TryRead(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
-    public void CatchUpWithNextLeader(Action<bool> done) => Replica.TryRead(
-        new Proposer(null, 0, fate => done(fate == ProposalFate.Committed), IsPatient: true), needsLeader: false);
+    public void ReadBarrierAcrossElections(Action<bool> done) => Replica.TryRead(
+        new Proposer(null, 0, fate => done(fate == ProposalFate.Committed), SurvivesLeaderChange: true), needsLeader: false);
 
     public void Dispose() => Stop();
 
@@ -163,13 +163,13 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     {
         if (State.Role == RaftRole.Leader && _application.NextDueTime < _clock()
             && Interlocked.Exchange(ref _ticking, 1) == 0
-            && !ProposePayload(EntryPayload.TickBytes, _ => Volatile.Write(ref _ticking, 0)))
+            && !ProposeAsLeader(EntryPayload.TickBytes, _ => Volatile.Write(ref _ticking, 0)))
         {
             Volatile.Write(ref _ticking, 0);
         }
     }
 
-    public bool ProposePayload(byte[] payload, Action<ProposalFate> done) =>
+    public bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done) =>
         Propose((RaftServer server, out EntryId id) =>
         {
             id = default;
@@ -178,7 +178,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         }, done) == ProposeResult.Accepted;
 
     /// <summary>Called on the apply thread after a batch with entries.</summary>
-    public void Progressed()
+    public void OnApplied()
     {
         EndStartPauseIfDue();
         TickIfDue(); // keys that expire together are removed over several ticks
@@ -191,7 +191,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     TimeSpan IReplicaHost.RequestTimeout => _options.ProxyResponseTimeout;
 
     bool IReplicaHost<Proposer>.SurvivesLeaderChange(in Proposer waiter) =>
-        waiter.IsPatient || (waiter.Stream is not null && _host.AnswersClients);
+        waiter.SurvivesLeaderChange || (waiter.Stream is not null && _host.ForwardsRequests);
 
     /// <summary>A blocking command whose client has left would take an element that was pushed after that.</summary>
     bool IReplicaHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
@@ -210,7 +210,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         if (waiter.Stream is { } stream)
         {
             if (reason == ProposalRefusal.Withdrawn)
-                stream.HasLeftWaiting = true;
+                stream.HasLeftWhileBlocked = true;
 
             _application.Add(Work.Resolve(stream, waiter.Number, reason switch
             {
@@ -249,7 +249,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     void IReplicaHost.OnBecameLeader(RaftServer server)
     {
         // The last entry is this leader's first one. Any other unapplied entry may hold a blocking command.
-        if (_application.Waiters == 0 && _application.AppliedIndex >= server.Cursors.Last - 1)
+        if (_application.WaiterCount == 0 && _application.AppliedIndex >= server.Cursors.Last - 1)
             return;
 
         foreach (Raft.Core.Member member in server.Configuration.Members)
@@ -260,7 +260,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     }
 
     void IReplicaHost.OnStepCompleted(RaftServer server) =>
-        Intake.Update(server.WaitingBytes + Replica.ForwardedBytes);
+        Backpressure.Update(server.WaitingBytes + Replica.ForwardedBytes);
 
     void IReplicaHost.OnLogFailed(Exception exception) => _host.OnLogFailed(exception);
 
@@ -270,7 +270,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     /// Holds requests back until this node has applied what is committed. Until then its group version and users are
     /// out of date. If no leader is found in time, this is repeated when there is one.
     /// </summary>
-    private void CatchUpAfterStart() => CatchUpWithNextLeader(isCaughtUp =>
+    private void CatchUpAfterStart() => ReadBarrierAcrossElections(isCaughtUp =>
     {
         _hasNeverCaughtUp = !isCaughtUp;
         _awaitsGroupVersion = isCaughtUp;
@@ -283,7 +283,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     /// <summary>A group that has opened files of release 0.1.0 can forward writes once its version has risen.</summary>
     private void EndStartPauseIfDue()
     {
-        if (_awaitsGroupVersion && _host.KnowsNames)
+        if (_awaitsGroupVersion && _host.SupportsProposalIds)
         {
             _awaitsGroupVersion = false;
             _pause.EndCatchUp();
@@ -295,8 +295,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     private void EndWaitsOf(RaftServer server, int node)
     {
-        if (server.Role == RaftRole.Leader && _host.KnowsNames
-            && server.Propose(RunOverPayload.Build(node, except: 0), out _) == ProposeResult.Accepted)
+        if (server.Role == RaftRole.Leader && _host.SupportsProposalIds
+            && server.Propose(SessionEndedPayload.Build(node, currentSession: 0), out _) == ProposeResult.Accepted)
         {
             server.Replicate();
         }

@@ -5,9 +5,9 @@ namespace Redis.Server;
 
 /// <summary>
 /// Gives forwarded and queued writes the same checks as the leader's own: <see cref="WriteAdmission"/>, and
-/// <see cref="WatchCheck"/> for a transaction whose entry does not carry its watched keys.
+/// <see cref="LegacyWatchCheck"/> for a transaction whose entry does not carry its watched keys.
 /// </summary>
-internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writeAdmission)
+internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmission writeAdmission)
     : IProposalAdmission<Proposer>
 {
     public bool TryGetCondition(in Proposer waiter, bool wasSent, out IProposalCondition? condition)
@@ -22,10 +22,10 @@ internal sealed class ForwardingRules(WatchCheck watchCheck, WriteAdmission writ
 
     public ProposalRefusal Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
-        condition is WatchCondition watched && !watchCheck.IsClean(watched, server, log) ? ProposalRefusal.Aborted
+        condition is WatchCondition watched && !watchCheck.AreUnchanged(watched, server, log) ? ProposalRefusal.Aborted
             : writeAdmission.Check(payload);
 
     public ProposalRefusal Admit(RaftServer server, RaftLog log, in Proposer waiter) =>
-        waiter.UncarriedWatches is { } watches && !watchCheck.IsClean(watches, server, log)
+        waiter.UncarriedWatches is { } watches && !watchCheck.AreUnchanged(watches, server, log)
             ? ProposalRefusal.Aborted : ProposalRefusal.None;
 }

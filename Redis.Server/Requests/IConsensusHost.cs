@@ -11,13 +11,13 @@ internal interface IConsensusHost
     /// <inheritdoc cref="RaftReplica.Disk"/>
     DiskBudget Disk { get; }
 
-    /// <summary>Whether the group version supports proposal ids (<see cref="NamedPayload"/>). Any thread.</summary>
-    bool KnowsNames { get; }
+    /// <summary>Whether the group version supports proposal ids (<see cref="ProposalIdPayload"/>). Any thread.</summary>
+    bool SupportsProposalIds { get; }
 
     /// <summary>
     /// Whether this node forwards its clients' writes when it does not lead (raft.follower-proxy). Any thread.
     /// </summary>
-    bool AnswersClients { get; }
+    bool ForwardsRequests { get; }
 
     /// <summary>Whether this node's data exceeds maxmemory. Any thread.</summary>
     bool IsOutOfMemory { get; }

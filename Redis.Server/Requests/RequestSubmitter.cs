@@ -8,14 +8,14 @@ namespace Redis.Server;
 /// Turns a connection's batch of staged requests into proposals and one request for a read index, in a single step of
 /// Raft. A leader appends the writes, and a follower forwards them. Called on network threads.
 /// </summary>
-internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Application application, ElectionPause pause,
-    ProxyCounters counters, Admission admission, SlotRedirection redirection, WatchCheck watchCheck,
-    WriteAdmission writeAdmission, IntakeBound intake, IConsensusHost host, RaftSection options, RaftTracing tracing)
+internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerApplyLoop application, ElectionPause pause,
+    ProxyCounters counters, Admission admission, SlotRedirection redirection, LegacyWatchCheck watchCheck,
+    WriteAdmission writeAdmission, WriteBackpressure intake, IConsensusHost host, RaftSection options, RaftTracing tracing)
 {
     // Copying this much takes too long for the consensus lock.
     private const int LargePayload = 1024 * 1024;
 
-    private static readonly int ProposalIdSize = NamedPayload.Names.Size;
+    private static readonly int ProposalIdSize = ProposalIdPayload.Names.Size;
 
     /// <summary>The index of the log's last entry when this node started.</summary>
     public long RecoveredIndex { get; set; }
@@ -25,7 +25,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     {
         bool hasRead = false;
         bool hasWrite = false;
-        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
         {
             ClientRequest request = stream[number];
             hasRead |= request.Kind == RequestKind.Read;
@@ -86,7 +86,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
         // A leader without peers confirms at once, and the apply thread may learn that before the reads are published.
         bool needsAdvance =
             needsReadIndex && replica.RequestRead(new Proposer(stream, stream.LastStaged, IsRead: true));
-        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
         {
             ClientRequest request = stream[number];
             byte[]? refusal = stream.Refusal
@@ -125,7 +125,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
             return new Plan(stream.LoginRefusal, stream.LoginRefusal, forwards);
 
         // After READONLY a follower answers reads although it refuses writes.
-        byte[]? readRefusal = !stream.TakesFollowerReads || admission.State != NodeState.Up || server is null ? refusal
+        byte[]? readRefusal = !stream.AllowsFollowerReads || admission.State != NodeState.Up || server is null ? refusal
             : server.Leader == 0 && !MayReadStale(stream, server) ? Admission.NoLeader
             : stream.LoginRefusal;
         return new Plan(refusal, readRefusal, Forwards: false);
@@ -136,7 +136,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
         // A request that passed the gate just before a snapshot began to load is treated like those before it.
         bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsOn);
         return isUp && (server.Leader != 0 || replica.ExpectsLeader)
-            && (host.AnswersClients || (host.KnowsNames && OnlyPublishes(stream)));
+            && (host.ForwardsRequests || (host.SupportsProposalIds && OnlyPublishes(stream)));
     }
 
     /// <summary>Whether the requests would be forwarded, or wait for a leader, if this node had caught up.</summary>
@@ -148,10 +148,10 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     /// </summary>
     private static bool OnlyPublishes(RequestStream stream)
     {
-        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
         {
             if (stream[number] is { Kind: RequestKind.Read or RequestKind.Write } request
-                && request.Command?.Has(CommandTraits.IsTakenAnywhere) != true)
+                && request.Command?.Has(CommandTraits.AcceptedByFollowers) != true)
             {
                 return false;
             }
@@ -163,7 +163,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     /// <summary>Whether the operator has waived linearizability for this read.</summary>
     private bool MayReadStale(RequestStream stream, RaftServer server) =>
         (server.Role == RaftRole.Leader ? options.QuorumReads == QuorumReads.No
-            : stream.TakesFollowerReads && options.FollowerReads == FollowerReads.Stale)
+            : stream.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale)
         && HasAppliedRecoveredLog(server);
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)
@@ -184,7 +184,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
             : intake.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
             : forwards ? null // ForwardingRules makes the following checks when the leader appends it
             : write is { Watches: { } watches, CarriesWatches: false }
-                && !watchCheck.IsClean(watches, server, replica.Files!.Log!) ? stream.NullReply
+                && !watchCheck.AreUnchanged(watches, server, replica.Files!.Log!) ? stream.NullReply
             : writeAdmission.RefusalOf(write);
         if (refusal is not null)
         {
@@ -195,7 +195,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
         ProposeResult result = forwards ? ProposeResult.NotLeader : Append(stream, write);
         if (result != ProposeResult.Accepted)
         {
-            if (!forwards && (result == ProposeResult.TooLarge || !host.AnswersClients))
+            if (!forwards && (result == ProposeResult.TooLarge || !host.ForwardsRequests))
             {
                 Refuse(stream, write, Admission.Refusal(result));
                 return;
@@ -211,7 +211,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
     private ProposeResult Append(RequestStream stream, ClientRequest write)
     {
         // The proposal id tells all nodes whose client a waiter belongs to.
-        ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && host.KnowsNames);
+        ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && host.SupportsProposalIds);
         ProposeResult result = replica.Append(payload, new Proposer(stream, write.Number), out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
@@ -250,7 +250,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, Applicatio
         }
 
         if (hasProposalId)
-            NamedPayload.Names.Write(payload.Span, replica.Session);
+            ProposalIdPayload.Names.Write(payload.Span, replica.Session);
 
         return payload;
     }

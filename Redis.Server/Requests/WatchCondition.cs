@@ -3,7 +3,7 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// The watched keys that a follower forwards with a transaction, for the leader's <see cref="WatchCheck"/>.
+/// The watched keys that a follower forwards with a transaction, for the leader's <see cref="LegacyWatchCheck"/>.
 /// </summary>
 /// <param name="Applied">The follower's applied index, up to which the keys are unchanged.</param>
 /// <param name="Moves">Whether a blocked command could then change a key that no entry names.</param>
@@ -36,7 +36,7 @@ internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches
             .Put(Applied).Put((byte)(Moves ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
         foreach (WatchedKeys keys in Watches.Databases)
         {
-            writer = writer.Put(keys.Database).Put((byte)(keys.SawAny ? 1 : 0)).Put(keys.Keys.Count);
+            writer = writer.Put(keys.Database).Put((byte)(keys.AnyExisted ? 1 : 0)).Put(keys.Keys.Count);
             for (int i = 0; i < keys.Keys.Count; i++)
                 writer = writer.Put(keys.Keys.KeyAt(i).Length).Put(keys.Keys.KeyAt(i));
         }

@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// decides when.
 /// </summary>
 internal sealed class RdbSnapshots(
-    Application application, SnapshotLoading loading, Admission admission, ElectionPause pause, NodeIdentity self,
+    ServerApplyLoop application, RdbLoader loading, Admission admission, ElectionPause pause, NodeIdentity self,
     CommandContext context, ServerOptions options) : ISnapshotFormat
 {
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
@@ -20,7 +20,7 @@ internal sealed class RdbSnapshots(
     /// a fixed limit, the cost of snapshots for each request would grow with that rate too.
     /// </summary>
     public long MaxLogBytes =>
-        long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.Answers.MemoryBytes));
+        long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
 
     public long MaxSnapshotBytes => context.Databases.UsedMemory / 4 * 5;
 
@@ -46,7 +46,7 @@ internal sealed class RdbSnapshots(
     public string? Verify(Stream file, SnapshotId id)
     {
         if (!options.Raft.Failures.SnapshotDisableLoad)
-            return SnapshotLoading.IsIntact(file, id) ? null : "it arrived damaged";
+            return RdbLoader.IsIntact(file, id) ? null : "it arrived damaged";
 
         Platform.Sleep(options.Raft.ElectionTimeout); // otherwise the leader would resend it without a pause
         return "raft.snapshot-disable-load is set";
@@ -54,7 +54,7 @@ internal sealed class RdbSnapshots(
 
     public RaftSnapshot Load(SnapshotStore store) => loading.Load(store, self.ClusterId)!;
 
-    public void OnLoaded(RaftSnapshot snapshot) => application.StartFrom(snapshot);
+    public void OnLoaded(RaftSnapshot snapshot) => application.OnSnapshotInstalled(snapshot);
 
     /// <summary>The answer that a script waits for may be covered by the snapshot, and never arrive.</summary>
     public void OnReceived() => application.ScriptAnswers.Abandon();
@@ -71,7 +71,7 @@ internal sealed class RdbSnapshots(
         pause.EndCatchUp();
     }
 
-    public void OnRejected() => application.StateStays();
+    public void OnRejected() => application.OnSnapshotRejected();
 
     /// <summary>
     /// Writes the state into memory and loads it from there (DEBUG RELOAD). Called on the apply loop, while no snapshot
@@ -95,7 +95,7 @@ internal sealed class RdbSnapshots(
         RdbReader reader = new(file, context.Options);
         Databases loaded = new() { Now = application.ClusterTime };
         reader.Load(loaded);
-        context.Databases.TakeOver(loaded);
+        context.Databases.ReplaceWith(loaded);
         foreach (ISnapshotPart part in context.SnapshotParts)
             part.Restore(reader.Extras);
     }

@@ -42,7 +42,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
             {
                 _connection ??= Connect();
                 RespReply reply = _connection.Call(request);
-                if (!reply.IsOfNonLeader && !reply.IsInDoubt)
+                if (!reply.IsFromNonLeader && !reply.IsOutcomeUnknown)
                     return reply;
 
                 failure = $"{Address} answers: {reply.Text}";

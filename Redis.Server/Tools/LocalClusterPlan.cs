@@ -94,12 +94,12 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         if (tls.CertFile.Length == 0)
             return this with { Access = new NodeAccess("", Password, null), ToolOptions = QuoteAll(tool) };
 
-        string ca = tls.CaCertFile.Length > 0 ? common.PathOf(tls.CaCertFile) : "";
-        string caDirectory = tls.CaCertDir.Length > 0 ? common.PathOf(tls.CaCertDir) : "";
+        string ca = tls.CaCertFile.Length > 0 ? common.ResolvePath(tls.CaCertFile) : "";
+        string caDirectory = tls.CaCertDir.Length > 0 ? common.ResolvePath(tls.CaCertDir) : "";
         (string cert, string key) = tls.ClientCertFile.Length > 0
             ? (tls.ClientCertFile, tls.ClientKeyFile) : (tls.CertFile, tls.KeyFile);
         tool.AddRange(["--tls", .. ca.Length > 0 ? (string[])["--cacert", ca] : ["--cacertdir", caDirectory]]);
-        tool.AddRange(["--cert", common.PathOf(cert), "--key", common.PathOf(key)]);
+        tool.AddRange(["--cert", common.ResolvePath(cert), "--key", common.ResolvePath(key)]);
         try
         {
             return this with
@@ -107,7 +107,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
                 Access = new NodeAccess("", Password, TlsSettings.Load(common).ClientTo),
                 ToolOptions = QuoteAll(tool),
                 FullPaths = [.. common.Table.All.Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
-                    .SelectMany(option => (string[])[$"--{option.Name}", common.PathOf(option.Text)])],
+                    .SelectMany(option => (string[])[$"--{option.Name}", common.ResolvePath(option.Text)])],
             };
         }
         catch (FormatException e)
@@ -136,7 +136,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         option is "tls-cert-file" or "tls-key-file" or "tls-client-cert-file" or "tls-client-key-file"
             or "tls-ca-cert-file" or "tls-ca-cert-dir";
 
-    private static string QuoteAll(List<string> words) => string.Concat(words.Select(word => " " + Words.Quote(word)));
+    private static string QuoteAll(List<string> words) => string.Concat(words.Select(word => " " + ConfigTokenizer.Quote(word)));
 
     /// <summary>
     /// Creates the directories and checks the ports, so that problems are reported before anything starts.

@@ -48,7 +48,7 @@ internal sealed class LocalNode : IDisposable
 
     /// <summary>The shell command that starts this node by hand.</summary>
     public static string CommandLine(LocalClusterPlan plan, int number) =>
-        string.Join(' ', plan.Program.Concat(plan.ArgumentsOf(number)).Select(Words.Quote));
+        string.Join(' ', plan.Program.Concat(plan.ArgumentsOf(number)).Select(ConfigTokenizer.Quote));
 
     /// <summary>INFO raft; null if the node does not reply.</summary>
     public RaftInfo? Ask() => HasExited

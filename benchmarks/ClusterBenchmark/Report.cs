@@ -46,7 +46,7 @@ internal static class Report
         IReadOnlyList<OpenLoopFigures> openLoop) => JsonSerializer.Serialize(
         new
         {
-            circumstances = Circumstances.Now(),
+            circumstances = BenchmarkEnvironment.Now(),
             nodes = plan.Nodes,
             rounds = plan.Rounds,
             quick = plan.IsQuick,

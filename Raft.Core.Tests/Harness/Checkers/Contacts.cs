@@ -22,7 +22,7 @@ internal sealed class Contacts
     /// When the current leadership or configuration began; no contact can be expected earlier. Also counts from the end
     /// of the tick.
     /// </summary>
-    public long LedSince { get; private set; }
+    public long LeaderSince { get; private set; }
 
     /// <summary>The time until which the disk was reported as stalled.</summary>
     public long StalledUntil { get; set; }
@@ -31,7 +31,7 @@ internal sealed class Contacts
     {
         Now += elapsed;
         if (_ledNow)
-            (_ledNow, LedSince) = (false, Now);
+            (_ledNow, LeaderSince) = (false, Now);
 
         if (_heardLeaderNow)
             (_heardLeaderNow, _leaderHeardAt) = (false, Now);
@@ -42,7 +42,7 @@ internal sealed class Contacts
         _heardNow.Clear();
     }
 
-    public void Lead() => (_ledNow, LedSince) = (true, Now);
+    public void Lead() => (_ledNow, LeaderSince) = (true, Now);
 
     /// <summary>The leader that was last heard, or 0.</summary>
     public int Leader { get; private set; }
@@ -62,11 +62,11 @@ internal sealed class Contacts
     /// <summary>
     /// Whether this follower heard from its leader too recently to vote for another (thesis, section 4.2.3).
     /// </summary>
-    public bool IsLoyal(long term, long electionTimeout) =>
+    public bool HasRecentLeaderContact(long term, long electionTimeout) =>
         term == _leaderTerm && !_leaderSuspected && (_heardLeaderNow || Now - _leaderHeardAt < electionTimeout);
 
     public bool Hears(int node, long store, long electionTimeout) => _heardNow.Contains((node, store))
-        || Now - Math.Max(LedSince, _heardAt.GetValueOrDefault((node, store), LedSince)) < electionTimeout;
+        || Now - Math.Max(LeaderSince, _heardAt.GetValueOrDefault((node, store), LeaderSince)) < electionTimeout;
 
     /// <summary>
     /// Whether the node was really heard from recently, as opposed to being within its initial grace period.

@@ -13,7 +13,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
     /// <summary>
     /// Extra milliseconds per entry that a member lacks, because a new member may get them one at a time.
     /// </summary>
-    private const int BoundAnEntry = 4;
+    private const int BoundPerEntry = 4;
 
     private const int Slice = 5;
 
@@ -28,10 +28,10 @@ internal sealed class Liveness(SimulatedCluster cluster)
         ReadOnEveryMember();
         ChangeMembers();
         CommitOnEveryMember("commit with the new members");
-        HandOver();
+        CheckTransfer();
         cluster.Heal([]);
         CommitOnEveryMember("commit again");
-        StayCalm();
+        CheckStableLeader();
     }
 
     /// <summary>The members that are up and whose acknowledgements count.</summary>
@@ -76,7 +76,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
     /// A dead leader's membership change may exist only in a message in flight. Its receiver will adopt it, and may
     /// then need the vote of a node that the committed configuration does not need.
     /// </summary>
-    private IEnumerable<ClusterConfiguration> OnTheirWay(long after) => cluster.OnTheirWay
+    private IEnumerable<ClusterConfiguration> OnTheirWay(long after) => cluster.InFlight
         .OfType<AppendRequestEnvelope>()
         .SelectMany(e => e.Message.Entries.ToArray())
         .Where(e => e.Type == EntryType.Configuration && e.Index > after)
@@ -109,7 +109,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
         && node.History.Configuration.Find(node.Id) is { IsVoter: true } self && self.StoreId == node.Disk.StoreId;
 
     /// <summary>The last entry in the node's log or in flight to it.</summary>
-    private EntryId LastToCome(SimulatedNode node) => cluster.OnTheirWay
+    private EntryId LastToCome(SimulatedNode node) => cluster.InFlight
         .OfType<AppendRequestEnvelope>()
         .Where(e => e.To == node.Id)
         .SelectMany(e => e.Message.Entries.ToArray())
@@ -186,7 +186,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
     }
 
     /// <summary>In a healthy cluster the target of a transfer, and nobody else, leads next.</summary>
-    private void HandOver()
+    private void CheckTransfer()
     {
         (SimulatedNode Leader, long Term, int Target)? begun = null;
         Within("hand leadership over", () =>
@@ -217,7 +217,7 @@ internal sealed class Liveness(SimulatedCluster cluster)
     /// <summary>
     /// Without faults, neither followers nor removed nodes may depose a leader (thesis, section 4.2.3).
     /// </summary>
-    private void StayCalm()
+    private void CheckStableLeader()
     {
         SimulatedNode? leader = cluster.Leader;
         long term = leader?.Server?.Term ?? 0;
@@ -250,11 +250,11 @@ internal sealed class Liveness(SimulatedCluster cluster)
     {
         // A slow link is a fault until it drains: a voter still receiving a dead leader's messages elects no other.
         long end = Math.Max(cluster.Now, cluster.Network.EmptyAt) + (Bound * cluster.Settings.ElectionTimeout) +
-            (BoundAnEntry * Math.Max(lacking, Backlog()));
+            (BoundPerEntry * Math.Max(lacking, Backlog()));
         while (!reached())
         {
             Rule.Holds(cluster.Now <
-                end, $"after all faults ended the cluster does not {goal} within {Bound} election timeouts and {BoundAnEntry} ms an entry that a member lacks");
+                end, $"after all faults ended the cluster does not {goal} within {Bound} election timeouts and {BoundPerEntry} ms an entry that a member lacks");
             cluster.Run(Slice);
         }
     }

@@ -1,8 +1,8 @@
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>Checks that a message claims only state that is durable on its sender.</summary>
-internal sealed class MessageRules(SimulatedCluster cluster, CommitLedger ledger, OfficeRules office,
-    AnswerRules answers)
+internal sealed class MessageRules(SimulatedCluster cluster, CommitLedger ledger, LeadershipRules office,
+    ReplyRules answers)
 {
     private readonly HashSet<(long Term, int Target)> _handedOver = [];
 

@@ -7,8 +7,8 @@ internal sealed class SafetyChecks
     {
         Ledger = new CommitLedger(cluster);
         Log = new LogRules(Ledger);
-        Office = new OfficeRules(cluster);
-        Answers = new AnswerRules(cluster);
+        Office = new LeadershipRules(cluster);
+        Answers = new ReplyRules(cluster);
         Messages = new MessageRules(cluster, Ledger, Office, Answers);
     }
 
@@ -18,9 +18,9 @@ internal sealed class SafetyChecks
 
     public VoteRules Votes { get; } = new();
 
-    public OfficeRules Office { get; }
+    public LeadershipRules Office { get; }
 
-    public AnswerRules Answers { get; }
+    public ReplyRules Answers { get; }
 
     public MessageRules Messages { get; }
 

@@ -83,7 +83,7 @@ internal sealed class CrashExplorer(IReadOnlyList<Operation> workload, CrashKind
         try
         {
             StorageNode node = new(disk);
-            if (former is not null && node.Judge(former) is { } wrong)
+            if (former is not null && node.FindViolation(former) is { } wrong)
                 Assert.Fail($"{Describe(what)}: {wrong}");
 
             return node;

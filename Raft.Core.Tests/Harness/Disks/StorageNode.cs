@@ -90,7 +90,7 @@ internal sealed class StorageNode
     /// <summary>
     /// Describes how the recovered disk violates the guarantees given to <paramref name="former"/>, or returns null.
     /// </summary>
-    public string? Judge(StorageNode former)
+    public string? FindViolation(StorageNode former)
     {
         LogState found = LogState.Of(_log);
         EntryId snapshot = ReadSnapshot();
@@ -249,7 +249,7 @@ internal sealed class StorageNode
         StorageNode former = this;
         _disk.Restart();
         Open();
-        Expect(Judge(former) is null, Judge(former) ?? "");
+        Expect(FindViolation(former) is null, FindViolation(former) ?? "");
         Accept();
     }
 

@@ -3,7 +3,7 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Harness;
 
 /// <summary>Refuses to rename over a file, as Windows does while that file is open.</summary>
-internal sealed class WindowsDisk(IDisk disk) : DiskBeneath(disk)
+internal sealed class WindowsDisk(IDisk disk) : DelegatingDisk(disk)
 {
     public override void Rename(string from, string to)
     {

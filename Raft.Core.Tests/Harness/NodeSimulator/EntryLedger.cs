@@ -35,7 +35,7 @@ internal sealed class EntryLedger
     public void Refuse(long value) => _refused.Add(value);
 
     /// <summary>Checks all recorded results against the final state.</summary>
-    public void Judge(IReadOnlyList<long> values)
+    public void Verify(IReadOnlyList<long> values)
     {
         Rule.Holds(values.Distinct().Count() == values.Count, $"applied twice: {values.GroupBy(v => v).FirstOrDefault(g => g.Count() > 1)?.Key}");
         foreach ((long value, long position) in _acknowledged)

@@ -103,7 +103,7 @@ internal sealed class NodeWorld : IDisposable
     {
         if (node.Answers)
         {
-            node.Clients.Look();
+            node.Clients.CollectResults();
             if (!IsHealed && node.Clients.Waiting < 40)
             {
                 if (Chance(700))
@@ -177,7 +177,7 @@ internal sealed class NodeWorld : IDisposable
             node.Heal();
 
         Run(Settings.Timeout + 5000);
-        new Promptness(this).Judge();
+        new LatencyChecks(this).Judge();
         foreach (SimulatedProcess node in Nodes)
             node.Clients.Write();
 
@@ -191,7 +191,7 @@ internal sealed class NodeWorld : IDisposable
                 $"n{node.Id} has other data than n1 at the end: {node.Machine.Values.Count} and {Nodes[0].Machine.Values.Count} values");
         }
 
-        Ledger.Judge(Nodes[0].Machine.Values);
+        Ledger.Verify(Nodes[0].Machine.Values);
     }
 }
 

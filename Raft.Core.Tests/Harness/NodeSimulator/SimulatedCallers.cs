@@ -54,7 +54,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     }
 
     /// <summary>Collects the results of completed calls.</summary>
-    public void Look()
+    public void CollectResults()
     {
         foreach (Call call in _calls.ToArray())
         {
@@ -79,7 +79,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     /// <summary>The process has died, so the outcomes of its pending calls stay unknown.</summary>
     public void Died()
     {
-        Look();
+        CollectResults();
         _calls.Clear();
         _lastPosition = 0;
     }

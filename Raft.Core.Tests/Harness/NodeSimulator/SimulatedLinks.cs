@@ -12,7 +12,7 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
 
     public IPeerLink? LinkTo(int nodeId) => _links.GetValueOrDefault(nodeId);
 
-    public void Adjust(ClusterConfiguration configuration, int self)
+    public void UpdateMembers(ClusterConfiguration configuration, int self)
     {
         foreach (Member member in configuration.Members)
         {
@@ -41,15 +41,15 @@ internal sealed class SimulatedLinks(NodeWorld world, SimulatedProcess self) : I
     /// <summary>Whether frames are still sent. False once the process has crashed, even within a step.</summary>
     public bool IsAlive => !_hasEnded && self.Links == this;
 
-    public void Welcome(int nodeId, SendQueue back) => throw new NotSupportedException();
+    public void AddInbound(int nodeId, SendQueue back) => throw new NotSupportedException();
 
-    public void Farewell(int nodeId, SendQueue back) => throw new NotSupportedException();
+    public void RemoveInbound(int nodeId, SendQueue back) => throw new NotSupportedException();
 
-    public bool IsGuest(int nodeId) => false;
+    public bool HasInbound(int nodeId) => false;
 
-    public void Locate(int nodeId, string address) => throw new NotSupportedException();
+    public void SetAnnouncedAddress(int nodeId, string address) => throw new NotSupportedException();
 
-    public void Drop(ClusterConfiguration committed)
+    public void DisconnectRemoved(ClusterConfiguration committed)
     {
         // The simulation removes no members.
     }
@@ -126,7 +126,7 @@ internal sealed class SimulatedConnection(NodeWorld world, int from, int to) : I
 {
     private readonly List<byte[]> _unsent = [];
     private readonly int _incarnation = world[to].Incarnation;
-    private readonly PeerFrameScratch _scratch = new();
+    private readonly PeerFrameContext _scratch = new();
     private long _arrival;
     private bool _hasEnded;
 

@@ -47,7 +47,7 @@ internal sealed class LoneDriver
     public Wire Lane { get; } = new();
 
     /// <summary>The outcomes of the waiters, in order.</summary>
-    public List<string> Told { get; } = [];
+    public List<string> Outcomes { get; } = [];
 
     /// <summary>The proposals that this node refuses as leader, with the reasons.</summary>
     public Dictionary<string, ProposalRefusal> Verdicts { get; } = [];
@@ -59,7 +59,7 @@ internal sealed class LoneDriver
     public HashSet<string> Withdrawn { get; } = [];
 
     /// <summary>Whether waiters are retried with the next leader.</summary>
-    public bool Outlives { get; set; } = true;
+    public bool SurvivesLeaderChange { get; set; } = true;
 
     /// <summary>The state machine's applied index.</summary>
     public long Applied { get; set; }
@@ -116,7 +116,7 @@ internal sealed class LoneDriver
     /// <summary>Encodes a proposal of this node as the leader would append it.</summary>
     public byte[] Named(long number, string word)
     {
-        byte[] payload = Driver.Named(Encoding.ASCII.GetBytes(word));
+        byte[] payload = Driver.WithHeader(Encoding.ASCII.GetBytes(word));
         _names.SetSequence(payload, number);
         return payload;
     }
@@ -143,7 +143,7 @@ internal sealed class LoneDriver
     {
         Wire wire = new();
         write(wire);
-        Driver.Steps.Receive(2, wire.Frames.Single(), new PeerFrameScratch());
+        Driver.Steps.Receive(2, wire.Frames.Single(), new PeerFrameContext());
     }
 
     public void Refuse(long number, ProposalRefusal reason) =>
@@ -199,7 +199,7 @@ internal sealed class LoneDriver
 
     public void Dispose() => _files.Dispose();
 
-    bool IReplicaHost<string>.SurvivesLeaderChange(in string waiter) => Outlives;
+    bool IReplicaHost<string>.SurvivesLeaderChange(in string waiter) => SurvivesLeaderChange;
 
     bool IReplicaHost<string>.IsWithdrawn(in string waiter) => Withdrawn.Contains(waiter);
 
@@ -207,14 +207,14 @@ internal sealed class LoneDriver
     {
         Applied = AppliesAtOnce ? entry.Index : Applied;
         if (waiter is not null)
-            Told.Add($"{waiter} applied");
+            Outcomes.Add($"{waiter} applied");
     }
 
-    void IReplicaHost<string>.OnReadConfirmed(in string reader) => Told.Add($"{reader} confirmed");
+    void IReplicaHost<string>.OnReadConfirmed(in string reader) => Outcomes.Add($"{reader} confirmed");
 
-    void IReplicaHost<string>.OnRefused(in string waiter, ProposalRefusal reason) => Told.Add($"{waiter} refused: {reason}");
+    void IReplicaHost<string>.OnRefused(in string waiter, ProposalRefusal reason) => Outcomes.Add($"{waiter} refused: {reason}");
 
-    void IReplicaHost<string>.OnLost(in string waiter, ProposalFate fate) => Told.Add($"{waiter} lost: {fate}");
+    void IReplicaHost<string>.OnLost(in string waiter, ProposalFate fate) => Outcomes.Add($"{waiter} lost: {fate}");
 
     void IReplicaHost.Fail(Exception exception) => throw new InvalidOperationException("A step failed.", exception);
 
@@ -233,7 +233,7 @@ internal sealed class LoneDriver
 
     IPeerLink? IPeerLinks.LinkTo(int nodeId) => nodeId == 2 ? this : null;
 
-    void IPeerLinks.Adjust(ClusterConfiguration configuration, int self)
+    void IPeerLinks.UpdateMembers(ClusterConfiguration configuration, int self)
     {
     }
 

@@ -13,7 +13,7 @@ internal sealed record PendingRead(long ReadId, long Required, long Begun, Entry
 internal sealed class SimulatedClients(SimulatedCluster cluster)
 {
     /// <summary>Limits pending writes to what the cluster can commit soon after the faults end.</summary>
-    private const int MostUncommitted = 50;
+    private const int MaxUncommitted = 50;
 
     private readonly SimulationRandom _random = new(cluster.Settings.Seed, 'C');
     private readonly Dictionary<SimulatedNode, Pending> _pending = [];
@@ -199,7 +199,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
         foreach (SimulatedNode node in cluster.Nodes)
         {
             if (node.Answers && node.Server is { Role: RaftRole.Leader, Cursors: LogCursors cursors }
-                && cursors.Last - cursors.Committed < MostUncommitted)
+                && cursors.Last - cursors.Committed < MaxUncommitted)
             {
                 Propose(node);
             }
@@ -227,7 +227,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
     }
 
     private sealed class Load(SimulatedClients clients, SimulatedCluster cluster, Func<SimulationSettings, int> rate,
-        Action work) : Happening
+        Action work) : SimulationEvent
     {
         public override void Happen()
         {
@@ -240,7 +240,7 @@ internal sealed class SimulatedClients(SimulatedCluster cluster)
         }
     }
 
-    private sealed class EagerRead(SimulatedClients clients, SimulatedNode node) : Happening
+    private sealed class EagerRead(SimulatedClients clients, SimulatedNode node) : SimulationEvent
     {
         public override void Happen() => clients.Read(node);
     }

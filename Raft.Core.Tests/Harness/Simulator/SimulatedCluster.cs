@@ -6,7 +6,7 @@ namespace Raft.Core.Tests.Harness;
 /// </summary>
 internal sealed class SimulatedCluster
 {
-    private readonly PriorityQueue<Happening, long> _happenings = new();
+    private readonly PriorityQueue<SimulationEvent, long> _happenings = new();
     private readonly SortedDictionary<int, SimulatedNode> _nodes = [];
     private long _sequence;
 
@@ -52,7 +52,7 @@ internal sealed class SimulatedCluster
         .Where(n => n.Server is { Role: RaftRole.Leader }).MaxBy(n => n.Server!.Term);
 
     /// <summary>Messages that were sent but not yet handled, including those queued at a paused node.</summary>
-    public IEnumerable<Envelope> OnTheirWay => _happenings.UnorderedItems
+    public IEnumerable<Envelope> InFlight => _happenings.UnorderedItems
         .Select(h => SimulatedNetwork.CarriedBy(h.Element)).OfType<Envelope>().Concat(Nodes.SelectMany(n => n.Inbox));
 
     public void StartAll()
@@ -63,7 +63,7 @@ internal sealed class SimulatedCluster
         Clients.Begin();
     }
 
-    public void After(long delay, Happening happening) =>
+    public void After(long delay, SimulationEvent happening) =>
         _happenings.Enqueue(happening, ((Now + delay) << 32) | _sequence++);
 
     /// <summary>Lets simulated time pass.</summary>

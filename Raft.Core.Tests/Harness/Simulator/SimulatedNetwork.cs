@@ -106,7 +106,7 @@ internal sealed class SimulatedNetwork
     }
 
     /// <summary>The message that this event delivers, or null for other events.</summary>
-    public static Envelope? CarriedBy(Happening happening) => (happening as Delivery)?.Envelope;
+    public static Envelope? CarriedBy(SimulationEvent happening) => (happening as Delivery)?.Envelope;
 
     public void Deliver(Envelope envelope)
     {
@@ -209,7 +209,7 @@ internal sealed class SimulatedNetwork
         }
     }
 
-    private sealed class Delivery(SimulatedNetwork network, Envelope envelope) : Happening
+    private sealed class Delivery(SimulatedNetwork network, Envelope envelope) : SimulationEvent
     {
         public Envelope Envelope => envelope;
 

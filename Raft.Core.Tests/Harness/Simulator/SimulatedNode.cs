@@ -142,7 +142,7 @@ internal sealed class SimulatedNode
     }
 
     /// <summary>Replaces the disk's content with an older copy.</summary>
-    public void PutBack(SimulatedDisk copy)
+    public void RestoreDisk(SimulatedDisk copy)
     {
         Crash(0);
         Disk = copy;
@@ -426,7 +426,7 @@ internal sealed class SimulatedNode
             Drive(static (_, node) => node.Machine.Work(node._random.Between(1, 8)), this);
     }
 
-    private sealed class Tick(SimulatedNode node) : Happening
+    private sealed class Tick(SimulatedNode node) : SimulationEvent
     {
         private readonly int _incarnation = node.Incarnation;
 
@@ -442,7 +442,7 @@ internal sealed class SimulatedNode
         }
     }
 
-    private sealed class SyncEnd(SimulatedNode node, int incarnation, long written) : Happening
+    private sealed class SyncEnd(SimulatedNode node, int incarnation, long written) : SimulationEvent
     {
         public override void Happen()
         {
@@ -451,7 +451,7 @@ internal sealed class SimulatedNode
         }
     }
 
-    private sealed class StallEnd(SimulatedNode node) : Happening
+    private sealed class StallEnd(SimulatedNode node) : SimulationEvent
     {
         private readonly int _incarnation = node.Incarnation;
 
@@ -466,7 +466,7 @@ internal sealed class SimulatedNode
         }
     }
 
-    private sealed class MachineWork(SimulatedNode node, int incarnation) : Happening
+    private sealed class MachineWork(SimulatedNode node, int incarnation) : SimulationEvent
     {
         public override void Happen()
         {

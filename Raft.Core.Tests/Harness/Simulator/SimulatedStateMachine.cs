@@ -165,7 +165,7 @@ internal sealed class SimulatedStateMachine(SimulatedNode node, SimulatedCluster
 
     private readonly record struct Item(LogEntry Entry, IReadOnlyList<PendingRead>? Reads, SnapshotFile? Snapshot);
 
-    private sealed class SnapshotEnd(SimulatedNode node, SimulatedCluster cluster, SnapshotFile file) : Happening
+    private sealed class SnapshotEnd(SimulatedNode node, SimulatedCluster cluster, SnapshotFile file) : SimulationEvent
     {
         private readonly int _incarnation = node.Incarnation;
 

@@ -44,7 +44,7 @@ internal sealed class PeerSessionTests
 
         public List<ReadOnlyMemory<byte>> Kept { get; } = [];
 
-        public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+        public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
         {
             Assert.That(frame.Span[^1], Is.EqualTo((byte)(frame.Length - 1)), "the last byte, at its place");
             Lengths.Add(frame.Length);

@@ -23,13 +23,13 @@ internal sealed class ForwardingRecoveryTests
     {
         _node.Follow(2);
         _node.Connection = isConnected ? _node.Connection : null;
-        _node.Driver.CatchUp("read", needsLeader: true);
+        _node.Driver.TryRead("read", needsLeader: true);
         _node.Pass(LoneDriver.Patience - Margin, () => _node.Follow(2));
-        Assert.That(_node.Told, Is.Empty);
+        Assert.That(_node.Outcomes, Is.Empty);
         Assert.That(_node.Driver.Forwarding.ReachesLeader, Is.EqualTo(isConnected));
 
         _node.Pass(2 * Margin, () => _node.Follow(2));
-        Assert.That(_node.Told, Is.EqualTo(new[] { "read lost: Unknown" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "read lost: Unknown" }));
         Assert.That(_node.Driver.Timeouts, Is.EqualTo(1));
     }
 
@@ -46,10 +46,10 @@ internal sealed class ForwardingRecoveryTests
         _node.Follow(2);
         _node.Propose("a");
         _node.Pass(LoneDriver.Patience - Margin, Heartbeat);
-        Assert.That(_node.Told, Is.Empty);
+        Assert.That(_node.Outcomes, Is.Empty);
 
         _node.Pass(2 * Margin, Heartbeat);
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
     }
 
     [Test]
@@ -62,7 +62,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Pass(LoneDriver.Patience + Margin, () => _node.Driver.Steps.Step(
             server => server.Receive(2, new AppendReply(_node.Term, true, held, default, 0, 2))));
         Assert.That(_node.Driver.State.Role, Is.EqualTo(RaftRole.Leader));
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
     }
 
     [Test]
@@ -72,13 +72,13 @@ internal sealed class ForwardingRecoveryTests
         foreach (string word in new[] { "a", "b" })
         {
             _node.Propose(word);
-            _node.Driver.CatchUp($"read {word}", needsLeader: true);
+            _node.Driver.TryRead($"read {word}", needsLeader: true);
             _node.Pass((LoneDriver.Patience / 2) + Margin, () => _node.Follow(2));
         }
 
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown", "read a lost: Unknown" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown", "read a lost: Unknown" }));
         _node.Pass(LoneDriver.Patience / 2, () => _node.Follow(2));
-        Assert.That(_node.Told.Skip(2), Is.EqualTo(new[] { "b lost: Unknown", "read b lost: Unknown" }));
+        Assert.That(_node.Outcomes.Skip(2), Is.EqualTo(new[] { "b lost: Unknown", "read b lost: Unknown" }));
     }
 
     [Test]
@@ -92,7 +92,7 @@ internal sealed class ForwardingRecoveryTests
             _node.Follow(2, _node.Named(number, word));
         }
 
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a applied", "b applied", "c applied" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a applied", "b applied", "c applied" }));
     }
 
     [Test]
@@ -137,7 +137,7 @@ internal sealed class ForwardingRecoveryTests
         }
 
         Assert.That(sent, Is.EqualTo(backlog.Append("last").Select((word, i) => $"{i + 1}{word}")).AsCollection);
-        Assert.That(_node.Told, Has.Count.EqualTo(sent.Count));
+        Assert.That(_node.Outcomes, Has.Count.EqualTo(sent.Count));
         Assert.That(rounds, Is.InRange(2, 5), "the window doubles");
     }
 
@@ -148,7 +148,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Propose("a", "b");
         _node.Refuse(2, ProposalRefusal.TooLarge);
         _node.Refuse(1, ProposalRefusal.DiskIsFull);
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a refused: DiskIsFull", "b refused: TooLarge" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a refused: DiskIsFull", "b refused: TooLarge" }));
     }
 
     [Test]
@@ -157,7 +157,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Follow(2);
         _node.Propose("a", "b");
         _node.Follow(2, _node.Named(2, "b"));
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a refused: Unspecified", "b applied" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a refused: Unspecified", "b applied" }));
     }
 
     [Test]
@@ -171,7 +171,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Lead();
         _node.Commit();
         _node.Commit();
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a refused: DiskIsFull", "b applied" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a refused: DiskIsFull", "b applied" }));
     }
 
     [Test]
@@ -195,7 +195,7 @@ internal sealed class ForwardingRecoveryTests
         }
 
         Assert.That(_node.TakeSent(), Is.Empty);
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a refused: Withdrawn" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a refused: Withdrawn" }));
     }
 
     [Test]
@@ -215,7 +215,7 @@ internal sealed class ForwardingRecoveryTests
         _node.Driver.Steps.Step(_ => _node.Driver.Forwarding.FailHeldBySnapshot(new EntryId(2, 1), restored.Latest(run)));
         _node.BeOverwritten(3);
         Assert.That(_node.TakeSent(), Is.Empty);
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
     }
 
     [Test]

@@ -118,7 +118,7 @@ public sealed class NodeFailureTests
         Assert.That(snapshot.Configuration.Members.Select(member => member.Address), Is.EqualTo(new[] { addresses[0] }));
     }
 
-    private static long LastEntryOf(RaftNode<long> node) => node.Member.Look(server => server.Cursors.Last, 0L);
+    private static long LastEntryOf(RaftNode<long> node) => node.Member.Inspect(server => server.Cursors.Last, 0L);
 
     [Test]
     public async Task An_entry_is_reported_applied_only_after_the_state_machine_has_finished_it()

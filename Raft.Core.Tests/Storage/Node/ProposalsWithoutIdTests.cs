@@ -31,7 +31,7 @@ public sealed class ProposalsWithoutIdTests
         byte[] payload = TestCounters.Add(1, 1);
         byte[] frame = new byte[PeerCodec.HeaderSize + sizeof(long) + payload.Length];
         PeerCodec.Begin(frame, PeerFrame.Proposal).Put(77L).Put(payload).End();
-        member.Receive(from: 2, frame, new PeerFrameScratch());
+        member.Receive(from: 2, frame, new PeerFrameContext());
 
         RaftLog log = replica.Files.Log!;
         ByteReader answer = PeerCodec.Open(
@@ -58,19 +58,19 @@ public sealed class ProposalsWithoutIdTests
 
         public int ProtocolOf(int nodeId) => NodeCodec.HeadersVersion;
 
-        public bool IsGuest(int nodeId) => true;
+        public bool HasInbound(int nodeId) => true;
 
-        public void Welcome(int nodeId, SendQueue back) => throw new NotSupportedException();
+        public void AddInbound(int nodeId, SendQueue back) => throw new NotSupportedException();
 
-        public void Farewell(int nodeId, SendQueue back) => throw new NotSupportedException();
+        public void RemoveInbound(int nodeId, SendQueue back) => throw new NotSupportedException();
 
-        public void Locate(int nodeId, string address) => throw new NotSupportedException();
+        public void SetAnnouncedAddress(int nodeId, string address) => throw new NotSupportedException();
 
-        public void Adjust(ClusterConfiguration configuration, int self)
+        public void UpdateMembers(ClusterConfiguration configuration, int self)
         {
         }
 
-        public void Drop(ClusterConfiguration committed)
+        public void DisconnectRemoved(ClusterConfiguration committed)
         {
         }
 

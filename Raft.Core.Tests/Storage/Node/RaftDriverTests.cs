@@ -25,14 +25,14 @@ internal sealed class RaftDriverTests
         _node.Follow(2);
         _node.Propose("a", "b");
         _node.Refuse(2, ProposalRefusal.DiskIsFull);
-        Assert.That(_node.Told, Is.Empty);
+        Assert.That(_node.Outcomes, Is.Empty);
 
         _node.Follow(2, _node.Named(1, "a"));
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a applied", "b refused: DiskIsFull" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a applied", "b refused: DiskIsFull" }));
 
         _node.Propose("c");
         _node.Refuse(3, ProposalRefusal.TooLarge);
-        Assert.That(_node.Told.Skip(2), Is.EqualTo(new[] { "c refused: TooLarge" }));
+        Assert.That(_node.Outcomes.Skip(2), Is.EqualTo(new[] { "c refused: TooLarge" }));
     }
 
     [Test]
@@ -43,7 +43,7 @@ internal sealed class RaftDriverTests
         _node.Receive(queue =>
             ForwardingCodec.WriteRefusal(queue, _node.Driver.Forwarding.Session + 1, 1, ProposalRefusal.TooLarge));
         _node.Follow(2, _node.Named(1, "a"));
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a applied" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a applied" }));
     }
 
     [Test]
@@ -103,10 +103,10 @@ internal sealed class RaftDriverTests
         _node.Connection = null;
         _node.Propose("b");
         _node.Pass(LoneDriver.Patience);
-        Assert.That(_node.Told, Is.Empty);
+        Assert.That(_node.Outcomes, Is.Empty);
 
         _node.Pass(TimeSpan.FromMilliseconds(100));
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown", "b refused: Unspecified" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown", "b refused: Unspecified" }));
     }
 
     [Test]
@@ -116,13 +116,13 @@ internal sealed class RaftDriverTests
         _node.Verdicts["a"] = ProposalRefusal.DiskIsFull;
         _node.Verdicts["b"] = ProposalRefusal.Deferred;
         _node.Propose("a", "b", "c");
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a refused: DiskIsFull" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a refused: DiskIsFull" }));
         Assert.That(_node.Appended, Is.Empty);
 
         _node.Verdicts.Clear();
         _node.Pass(TimeSpan.FromMilliseconds(50));
         _node.Commit();
-        Assert.That(_node.Told.Skip(1), Is.EqualTo(new[] { "b applied", "c applied" }));
+        Assert.That(_node.Outcomes.Skip(1), Is.EqualTo(new[] { "b applied", "c applied" }));
     }
 
     [Test]
@@ -136,7 +136,7 @@ internal sealed class RaftDriverTests
 
         node.Commit();
         node.Commit();
-        Assert.That(node.Told, Is.EqualTo(new[] { "a applied", "b applied" }));
+        Assert.That(node.Outcomes, Is.EqualTo(new[] { "a applied", "b applied" }));
     }
 
     /// <summary>
@@ -152,7 +152,7 @@ internal sealed class RaftDriverTests
         Assert.That(_node.Appended, Is.EqualTo(new[] { "0a" }));
 
         _node.Commit();
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a applied" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a applied" }));
     }
 
     [Test]
@@ -207,7 +207,7 @@ internal sealed class RaftDriverTests
         _node.Commit();
         _node.Driver.Propose(static (RaftServer server, out EntryId id) => server.AddMember(4, "", out id), "add");
         _node.Commit();
-        Assert.That(_node.Told, Is.EqualTo(new[] { "add applied" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "add applied" }));
     }
 
     [Test]
@@ -216,17 +216,17 @@ internal sealed class RaftDriverTests
         _node.Lead();
         _node.Propose("a");
         _node.Driver.Stop();
-        Assert.That(_node.Told, Is.EqualTo(new[] { "a lost: Unknown" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
     }
 
     [Test]
     public void A_read_that_cannot_wait_for_the_next_leader_is_not_confirmed()
     {
-        _node.Outlives = false;
+        _node.SurvivesLeaderChange = false;
         _node.Lead();
-        _node.Driver.CatchUp("read", needsLeader: true);
+        _node.Driver.TryRead("read", needsLeader: true);
         _node.BeOverwritten(_node.Term + 1);
-        Assert.That(_node.Told, Is.EqualTo(new[] { "read lost: Unknown" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "read lost: Unknown" }));
     }
 
     [Test]
@@ -236,10 +236,10 @@ internal sealed class RaftDriverTests
         node.Follow(2);
         node.Propose("a");
         node.Follow(2, node.Named(1, "a"));
-        Assert.That(node.Told, Is.Empty);
+        Assert.That(node.Outcomes, Is.Empty);
 
         node.Applied = 1;
         node.Driver.OnApplied();
-        Assert.That(node.Told, Is.EqualTo(new[] { "a applied" }));
+        Assert.That(node.Outcomes, Is.EqualTo(new[] { "a applied" }));
     }
 }

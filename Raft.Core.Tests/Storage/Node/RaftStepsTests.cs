@@ -35,7 +35,7 @@ internal sealed class RaftStepsTests
 
         public long Applied => 0;
 
-        public void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch) =>
+        public void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
             throw new NotSupportedException();
 
         public void OnStepCompleted(RaftServer server)

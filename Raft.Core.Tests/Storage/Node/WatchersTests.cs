@@ -14,8 +14,8 @@ public sealed class WatchersTests
     {
         Watchers<int> watchers = new();
         IAsyncEnumerable<AppliedEntry<int>> changes = watchers.Add(default);
-        watchers.Tell(Entry, 1);
-        watchers.Tell(Entry, 2);
+        watchers.Publish(Entry, 1);
+        watchers.Publish(Entry, 2);
         Assert.That((await changes.FirstAsync()).Result, Is.EqualTo(1));
         Assert.That(watchers.Count, Is.Zero);
         await Assert.ThrowsAsync<RaftWatchEndedException>(async () => await changes.FirstAsync());
@@ -41,7 +41,7 @@ public sealed class WatchersTests
         TaskCompletionSource<int> seen = new();
         SubscribeTwice(watchers, seen, never.Token);
         GC.Collect();
-        watchers.Tell(Entry, 7);
+        watchers.Publish(Entry, 7);
         Assert.That(await seen.Task.WaitAsync(TimeSpan.FromSeconds(20)), Is.EqualTo(7));
         Assert.That(watchers.Count, Is.Zero);
     }
@@ -53,12 +53,12 @@ public sealed class WatchersTests
         await using IAsyncEnumerator<AppliedEntry<int>> changes = watchers.Add(default).GetAsyncEnumerator();
         for (int i = 0; i < 10; i++)
         {
-            watchers.Tell(Entry, i);
+            watchers.Publish(Entry, i);
             Assert.That(await changes.MoveNextAsync());
         }
 
         for (int i = 0; i < 10; i++)
-            watchers.Tell(Entry, i);
+            watchers.Publish(Entry, i);
 
         for (int i = 0; i < 3; i++)
             Assert.That(await changes.MoveNextAsync());

@@ -31,7 +31,7 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
         bool hasStarted = false;
         context.Step(server =>
         {
-            successor = clocks.RightVoter(server.Configuration);
+            successor = clocks.FindAccurateVoter(server.Configuration);
             hasStarted = successor != 0 && server.TransferLeadership(successor);
         });
         context.Logger.LogWarning(

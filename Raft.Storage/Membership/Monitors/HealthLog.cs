@@ -89,7 +89,7 @@ internal sealed class HealthLog(MembershipContext context)
             { HasForgotten: true } => "restarted with older data than it had acknowledged, and is catching up",
             { State: PeerState.Snapshot } => "is too far behind for the log and gets a snapshot",
             { LagEntries: > MaxLagEntries } => "falls behind",
-            _ when context.Replica.Clocks.Error(peer.Id) is not 0 and long error =>
+            _ when context.Replica.Clocks.OffsetOf(peer.Id) is not 0 and long error =>
                 $"has a clock that is {Math.Abs(error) / 1000} s {(error > 0 ? "ahead" : "behind")}: set it",
             _ => "",
         };

@@ -69,7 +69,7 @@ internal sealed class PreferredLeader(MembershipContext context)
         && peer.Silence < context.SilenceLimit
         && peer.Match >= _committedAtLastCheck
         && context.Mesh.IsConnected(peer.Id)
-        && context.Replica.Clocks.Error(peer.Id) == 0; // ClockSkewMonitor would pass leadership on again
+        && context.Replica.Clocks.OffsetOf(peer.Id) == 0; // ClockSkewMonitor would pass leadership on again
 
     private void Transfer(Member preferred, long now)
     {

@@ -48,7 +48,7 @@ internal sealed class FaultSite(ChaosCluster cluster, Random random, Journal jou
     /// </summary>
     public static async Task AloneAsync(ChaosNode node, Func<Task> act)
     {
-        await node.Life.WaitAsync();
+        await node.LifecycleLock.WaitAsync();
         try
         {
             if (node.IsMember)
@@ -56,7 +56,7 @@ internal sealed class FaultSite(ChaosCluster cluster, Random random, Journal jou
         }
         finally
         {
-            node.Life.Release();
+            node.LifecycleLock.Release();
         }
     }
 }

@@ -36,11 +36,11 @@ internal sealed class DependencyGraph
         ListWriters writers)
     {
         DependencyGraph graph = new();
-        foreach (ListTransaction transaction in history.Where(t => t.Fate == Fate.Done))
+        foreach (ListTransaction transaction in history.Where(t => t.Fate == RequestOutcome.Done))
             graph.NumberOf(transaction);
         foreach (ListVersions list in versions.Values)
             graph.AddWrites(list, writers);
-        foreach (ListTransaction reader in history.Where(t => t.Fate == Fate.Done))
+        foreach (ListTransaction reader in history.Where(t => t.Fate == RequestOutcome.Done))
         {
             foreach (IGrouping<string, ListStep> steps in reader.Steps.GroupBy(step => step.Key))
                 graph.AddRead(reader, steps, versions[steps.Key], writers);

@@ -12,7 +12,7 @@ internal static class ListAppendChecker
     {
         Dictionary<string, ListVersions> versions = ListVersions.Of(history);
         ListWriters writers = new(history);
-        List<Anomaly> found = ListAnswers.Check(history, versions, writers);
+        List<Anomaly> found = ListReplyChecks.Check(history, versions, writers);
         found.AddRange(new CycleSearch(DependencyGraph.Of(history, versions, writers)).Run());
         return found;
     }

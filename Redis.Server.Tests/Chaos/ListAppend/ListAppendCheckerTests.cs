@@ -60,7 +60,7 @@ internal sealed class ListAppendCheckerTests
 
     [Test]
     public void AnAbortedRead_IsFound() =>
-        AssertFound("aborted read (G1a)", T(0, 10, "a+1") with { Fate = Fate.Failed }, T(20, 30, "a=1"));
+        AssertFound("aborted read (G1a)", T(0, 10, "a+1") with { Fate = RequestOutcome.Failed }, T(20, 30, "a=1"));
 
     [Test]
     public void AnIntermediateRead_IsFound()
@@ -153,7 +153,7 @@ internal sealed class ListAppendCheckerTests
 
             long moment = i * 10;
             history.Add(new ListTransaction(i, moment - random.Next(40),
-                isLost ? long.MaxValue : moment + random.Next(40), isLost ? Fate.Unknown : Fate.Done, steps));
+                isLost ? long.MaxValue : moment + random.Next(40), isLost ? RequestOutcome.Unknown : RequestOutcome.Done, steps));
         }
 
         return history;
@@ -168,10 +168,10 @@ internal sealed class ListAppendCheckerTests
 
     /// <summary>Steps are written as a+1 (appends 1 to a) and a=1,2 (reads 1 and 2 in a).</summary>
     private ListTransaction T(long invoked, long returned, params string[] steps) =>
-        new(++_id, invoked, returned, Fate.Done, [.. steps.Select(Step)]);
+        new(++_id, invoked, returned, RequestOutcome.Done, [.. steps.Select(Step)]);
 
     private ListTransaction Unknown(long invoked, params string[] steps) =>
-        T(invoked, long.MaxValue, steps) with { Fate = Fate.Unknown };
+        T(invoked, long.MaxValue, steps) with { Fate = RequestOutcome.Unknown };
 
     private static ListStep Step(string text) => text[1] == '+'
         ? new ListStep(text[..1], int.Parse(text[2..], CultureInfo.InvariantCulture))

@@ -29,7 +29,7 @@ internal sealed class ListWriters
 
     /// <summary>Transactions that certainly appended to the list, but whose value no read shows.</summary>
     public IEnumerable<ListTransaction> Unseen(ListVersions versions) => _byKey.GetValueOrDefault(versions.Key, [])
-        .Where(writer => writer.Fate == Fate.Done
+        .Where(writer => writer.Fate == RequestOutcome.Done
             && writer.Steps.Any(step => step.IsAppend && step.Key == versions.Key
                 && versions.PlaceOf(step.Append) < 0));
 }

@@ -28,7 +28,7 @@ internal sealed class ConsumerGroupWorkload(string prefix, Journal journal, Tall
     {
         if (!_hasGroup)
         {
-            _hasGroup = (await AskAsync(client, true, "EVAL", Create, "1", _stream, Group)).Fate == Fate.Done;
+            _hasGroup = (await AskAsync(client, true, "EVAL", Create, "1", _stream, Group)).Fate == RequestOutcome.Done;
             return;
         }
 
@@ -93,7 +93,7 @@ internal sealed class ConsumerGroupWorkload(string prefix, Journal journal, Tall
         lock (_lock)
             latest = _latestId;
         Answer answer = await AskAsync(client, true, "XADD", _stream, "*", "job", $"{job}");
-        if (answer.Fate != Fate.Done)
+        if (answer.Fate != RequestOutcome.Done)
             return;
         string id = answer.Last.AsString;
         lock (_lock)
@@ -109,7 +109,7 @@ internal sealed class ConsumerGroupWorkload(string prefix, Journal journal, Tall
     private async Task WorkAsync(ChaosClient client, bool isClaim, params string[] words)
     {
         Answer answer = await AskAsync(client, true, words);
-        if (answer.Fate != Fate.Done || answer.Last.IsNull)
+        if (answer.Fate != RequestOutcome.Done || answer.Last.IsNull)
             return;
         IEnumerable<Reply> entries = isClaim
             ? answer.Last.Elements[1].Elements : answer.Last.Elements[0].Elements[1].Elements;
@@ -134,9 +134,9 @@ internal sealed class ConsumerGroupWorkload(string prefix, Journal journal, Tall
         Answer answer = await AskAsync(client, true, "XACK", _stream, Group, id);
         lock (_lock)
         {
-            if (answer.Fate == Fate.Unknown)
+            if (answer.Fate == RequestOutcome.Unknown)
                 _maybeDone.Add(id);
-            if (answer.Fate == Fate.Done && answer.Text == ":1" && !_done.Add(id))
+            if (answer.Fate == RequestOutcome.Done && answer.Text == ":1" && !_done.Add(id))
                 Saw("done twice", $"{id} of {_stream} was acknowledged twice");
         }
     }

@@ -63,9 +63,9 @@ internal sealed class CounterWorkload(string prefix, Journal journal, Tally tall
         Answer answer = await AskAsync(client, true, "INCR", _total);
         lock (_lock)
         {
-            if (answer.Fate == Fate.Done && !_totals.Add(Number(answer.Last)))
+            if (answer.Fate == RequestOutcome.Done && !_totals.Add(Number(answer.Last)))
                 Saw("update that came twice", $"two increments of {_total} were answered with {answer.Text}");
-            _maybeCounted += answer.Fate == Fate.Unknown ? 1 : 0;
+            _maybeCounted += answer.Fate == RequestOutcome.Unknown ? 1 : 0;
         }
     }
 
@@ -74,11 +74,11 @@ internal sealed class CounterWorkload(string prefix, Journal journal, Tally tall
     {
         long invoked = Journal.Now;
         Answer answer = await AskUnwatchedAsync(client, add > 0, requests);
-        if (answer.Fate == Fate.Done)
+        if (answer.Fate == RequestOutcome.Done)
         {
             _history.Answered(key, invoked, new CounterCall(add, Number(sum(answer.Last))));
         }
-        else if (answer.Fate == Fate.Unknown && add > 0)
+        else if (answer.Fate == RequestOutcome.Unknown && add > 0)
         {
             _keys.Lose(key);
             _history.Lost(key, invoked, new CounterCall(add, 0));

@@ -31,7 +31,7 @@ internal sealed class FlushWorkload(string prefix, Journal journal, Tally tally)
 
         long invoked = Journal.Now;
         Answer answer = await AskAsync(client, true, "EVAL", Count, "1", _key, $"{Interlocked.Increment(ref _births)}");
-        if (answer.Fate != Fate.Done)
+        if (answer.Fate != RequestOutcome.Done)
             return;
 
         // The last case: the hash was recreated on top of the remains of an earlier one.

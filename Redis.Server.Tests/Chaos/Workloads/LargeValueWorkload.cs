@@ -22,9 +22,9 @@ internal sealed class LargeValueWorkload(string prefix, Journal journal, Tally t
             ? new Request("EVAL", Count, "1", _key) : new Request("HINCRBY", _key, "count", "1"));
         lock (_lock)
         {
-            if (answer.Fate == Fate.Done && !_counts.Add(answer.Text))
+            if (answer.Fate == RequestOutcome.Done && !_counts.Add(answer.Text))
                 Saw("update that came twice", $"two increments in {_key} were answered with {answer.Text}");
-            _maybeCounted += answer.Fate == Fate.Unknown ? 1 : 0;
+            _maybeCounted += answer.Fate == RequestOutcome.Unknown ? 1 : 0;
         }
     }
 

@@ -37,8 +37,8 @@ internal sealed class ListAppendWorkload(string prefix, Journal journal, Tally t
 
         long invoked = Journal.Now;
         Answer answer = await AskUnwatchedAsync(client, asked.Any(step => step.IsAppend), requests);
-        long returned = answer.Fate == Fate.Unknown ? long.MaxValue : Journal.Now;
-        Note(invoked, returned, answer.Fate, answer.Fate != Fate.Done
+        long returned = answer.Fate == RequestOutcome.Unknown ? long.MaxValue : Journal.Now;
+        Note(invoked, returned, answer.Fate, answer.Fate != RequestOutcome.Done
             ? asked : [.. asked.Zip(count == 1 ? [answer.Last] : answer.Last.Elements, Answered)]);
     }
 
@@ -48,7 +48,7 @@ internal sealed class ListAppendWorkload(string prefix, Journal journal, Tally t
         {
             long invoked = Journal.Now;
             Reply list = await AskLeaderAsync(cluster, "LRANGE", key, "0", "-1");
-            Note(invoked, Journal.Now, Fate.Done, [Answered(new ListStep(key, 0), list)]);
+            Note(invoked, Journal.Now, RequestOutcome.Done, [Answered(new ListStep(key, 0), list)]);
         }
     }
 
@@ -58,7 +58,7 @@ internal sealed class ListAppendWorkload(string prefix, Journal journal, Tally t
             return ListAppendChecker.Check(_history);
     }
 
-    private void Note(long invoked, long returned, Fate fate, ListStep[] steps)
+    private void Note(long invoked, long returned, RequestOutcome fate, ListStep[] steps)
     {
         lock (_lock)
             _history.Add(new ListTransaction(_history.Count + 1, invoked, returned, fate, steps));

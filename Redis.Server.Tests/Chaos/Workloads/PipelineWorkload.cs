@@ -12,7 +12,7 @@ internal sealed class PipelineWorkload(string prefix, Journal journal, Tally tal
     private const int Writes = 3;
     private const int KeysARead = 500;
 
-    private readonly ConcurrentDictionary<string, Fate> _fates = [];
+    private readonly ConcurrentDictionary<string, RequestOutcome> _fates = [];
     private int _lastKey;
 
     public override async Task StepAsync(ChaosClient client)
@@ -58,23 +58,23 @@ internal sealed class PipelineWorkload(string prefix, Journal journal, Tally tal
     {
         for (int i = 0; i < requests.Count; i++)
         {
-            Fate fate = answer.Replies.Length == 0 ? answer.Fate : Answer.FateOf(answer.Replies[i]);
+            RequestOutcome fate = answer.Replies.Length == 0 ? answer.Fate : Answer.FateOf(answer.Replies[i]);
             string key = keys[i / (requests.Count / Writes)];
             if (requests[i].Name == "set")
                 _fates[key] = fate;
-            if (fate == Fate.Done)
+            if (fate == RequestOutcome.Done)
                 CheckReply(requests[i], ReplyText.Of(answer.Replies[i]), isWritten: _fates[key]);
         }
     }
 
-    private void CheckReply(Request request, string reply, Fate isWritten)
+    private void CheckReply(Request request, string reply, RequestOutcome isWritten)
     {
         string key = System.Text.Encoding.ASCII.GetString(request.Args[^1]);
         bool isRight = request.Name switch
         {
             "set" => reply == "+OK",
             "eval" => reply == $"[${key}]",
-            _ => reply == $"[${key}]" || (isWritten != Fate.Done && reply == "[(nil)]"),
+            _ => reply == $"[${key}]" || (isWritten != RequestOutcome.Done && reply == "[(nil)]"),
         };
         if (!isRight)
             Saw("reply to another request", $"{request} was answered with {reply}");
@@ -82,10 +82,10 @@ internal sealed class PipelineWorkload(string prefix, Journal journal, Tally tal
 
     private void CheckHeld(ChaosNode node, string key, Reply value)
     {
-        Fate fate = _fates[key];
-        if (fate == Fate.Done && value.IsNull)
+        RequestOutcome fate = _fates[key];
+        if (fate == RequestOutcome.Done && value.IsNull)
             Saw("lost write", $"node {node.Number} does not have {key}, which was acknowledged");
-        else if (fate == Fate.Failed && !value.IsNull)
+        else if (fate == RequestOutcome.Failed && !value.IsNull)
             Saw("aborted read (G1a)", $"node {node.Number} has {key}, whose client was told that it was not written");
         else if (!value.IsNull && value.AsString != key)
             Saw("wrong value", $"node {node.Number} has {value.AsString} in {key}");

@@ -54,7 +54,7 @@ internal sealed class RegisterWorkload(string prefix, Journal journal, Tally tal
     {
         long invoked = Journal.Now;
         Answer answer = await AskAsync(client, false, "GET", key);
-        if (answer.Fate == Fate.Done)
+        if (answer.Fate == RequestOutcome.Done)
             _history.Answered(key, invoked, new RegisterCall(RegisterVerb.Read, Text(answer.Last)));
         return answer;
     }
@@ -64,11 +64,11 @@ internal sealed class RegisterWorkload(string prefix, Journal journal, Tally tal
     {
         long invoked = Journal.Now;
         Answer answer = await AskAsync(client, true, requests);
-        if (answer.Fate == Fate.Done)
+        if (answer.Fate == RequestOutcome.Done)
         {
             _history.Answered(key, invoked, call with { Succeeded = succeeded(answer.Last) });
         }
-        else if (answer.Fate == Fate.Unknown)
+        else if (answer.Fate == RequestOutcome.Unknown)
         {
             _keys.Lose(key);
             _history.Lost(key, invoked, call);
@@ -79,23 +79,23 @@ internal sealed class RegisterWorkload(string prefix, Journal journal, Tally tal
     private async Task ExchangeWatchedAsync(ChaosClient client, string key, string value)
     {
         Answer watched = await AskAsync(client, false, new Request("WATCH", key), new Request("GET", key));
-        if (watched.Fate != Fate.Done || watched.Replies[0].Kind == '-')
+        if (watched.Fate != RequestOutcome.Done || watched.Replies[0].Kind == '-')
         {
-            client.Leave(); // a leftover WATCH must not affect the next transaction
+            client.DropConnection(); // a leftover WATCH must not affect the next transaction
             return;
         }
 
-        client.Stay();
+        client.KeepConnection();
         long invoked = Journal.Now;
         Answer executed = await AskAsync(client, true, new Request("MULTI"), new Request("SET", key, value),
             new Request("EXEC"));
         RegisterCall call = new(RegisterVerb.CompareAndSet, value, Text(watched.Last));
-        if (executed.Fate == Fate.Unknown)
+        if (executed.Fate == RequestOutcome.Unknown)
         {
             _keys.Lose(key);
             _history.Lost(key, invoked, call);
         }
-        else if (executed.Fate == Fate.Done && !executed.Last.IsNull)
+        else if (executed.Fate == RequestOutcome.Done && !executed.Last.IsNull)
         {
             _history.Answered(key, invoked, call);
         }

@@ -6,11 +6,11 @@ namespace Redis.Server.Tests.Chaos.Workloads;
 internal sealed class Tally
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<Fate, long> _byFate = [];
+    private readonly Dictionary<RequestOutcome, long> _byFate = [];
     private readonly SortedDictionary<string, long> _byWorkload = new(StringComparer.Ordinal);
     private long _lastDone = Journal.Now;
 
-    public long Operations => Of(Fate.Done) + Of(Fate.Failed) + Of(Fate.Unknown);
+    public long Operations => Of(RequestOutcome.Done) + Of(RequestOutcome.Failed) + Of(RequestOutcome.Unknown);
 
     /// <summary>The longest time in which no write of any client was acknowledged.</summary>
     public TimeSpan LongestSilence { get; private set; }
@@ -32,7 +32,7 @@ internal sealed class Tally
 
     public IReadOnlyDictionary<string, long> ByWorkload => _byWorkload;
 
-    public long Of(Fate fate)
+    public long Of(RequestOutcome fate)
     {
         lock (_lock)
             return _byFate.GetValueOrDefault(fate);
@@ -45,13 +45,13 @@ internal sealed class Tally
             _lastDone = Journal.Now;
     }
 
-    public void Count(string workload, Fate fate, bool isWrite)
+    public void Count(string workload, RequestOutcome fate, bool isWrite)
     {
         lock (_lock)
         {
             _byFate[fate] = _byFate.GetValueOrDefault(fate) + 1;
             _byWorkload[workload] = _byWorkload.GetValueOrDefault(workload) + 1;
-            if (!isWrite || fate != Fate.Done)
+            if (!isWrite || fate != RequestOutcome.Done)
                 return;
             long now = Journal.Now;
             TimeSpan silence = Stopwatch.GetElapsedTime(_lastDone, now);

@@ -57,7 +57,7 @@ internal sealed class TimeWorkload(string prefix, Journal journal, Tally tally, 
         int lifetime = client.Random.Next(100, 2000);
         ShortLived key = new($"{Prefix}short:{Interlocked.Increment(ref _lastKey)}", lifetime, Journal.Now);
         Answer answer = await AskAsync(client, true, "SET", key.Name, "1", "PX", $"{lifetime}");
-        if (answer.Fate != Fate.Done)
+        if (answer.Fate != RequestOutcome.Done)
             return;
         lock (_lock)
             _keys.Add(key);
@@ -76,7 +76,7 @@ internal sealed class TimeWorkload(string prefix, Journal journal, Tally tally, 
         }
 
         Answer answer = await AskAsync(client, false, "EXISTS", key.Name);
-        if (answer.Fate != Fate.Done)
+        if (answer.Fate != RequestOutcome.Done)
             return;
         long returned = Journal.Now;
         if (answer.Text == ":1")

@@ -60,7 +60,7 @@ internal abstract class Workload(string name, string prefix, Journal journal, Ta
     protected async Task<Answer> AskUnwatchedAsync(ChaosClient client, bool isWrite, params Request[] requests)
     {
         Answer answer = await AskAsync(client, isWrite, requests);
-        if (answer.Fate != Fate.Done || requests[^1].Name != "exec" || !answer.Last.IsNull)
+        if (answer.Fate != RequestOutcome.Done || requests[^1].Name != "exec" || !answer.Last.IsNull)
             return answer;
         Saw("transaction aborted for nothing", $"{string.Join(" ; ", requests.Select(request => request.ToString()))} was answered with null, and nothing was watched");
         return Answer.NotSent;

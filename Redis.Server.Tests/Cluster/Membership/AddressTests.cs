@@ -31,12 +31,12 @@ internal sealed class AddressTests
     [TestCase("[::1]:6379", "::1:6379")]
     [TestCase("::1:6379", "::1:6379")]
     public void AnAddress_IsWrittenAsRedisWritesIt(string configured, string expected) =>
-        Assert.That(HostPort.Plain(configured), Is.EqualTo(expected));
+        Assert.That(HostPort.WithoutBrackets(configured), Is.EqualTo(expected));
 
     [TestCase("::1")]
     [TestCase("[::1]")]
     [TestCase("node1.example")]
-    public void AnAddressWithoutAPort_IsInvalid(string text) => Assert.That(HostPort.Check(text), Is.Not.Null);
+    public void AnAddressWithoutAPort_IsInvalid(string text) => Assert.That(HostPort.Validate(text), Is.Not.Null);
 
     [Test]
     public async Task AnIpv6Cluster_RedirectsInTheFormatThatClientsParse()

@@ -96,8 +96,8 @@ internal sealed class WaitingDifferentialTests()
             ours.Say(line);
             if (i + 1 < lines.Length && lines[i + 1].EndsWith(" hears", StringComparison.Ordinal))
                 continue; // a short wait, which may be over or not
-            (string Heard, int Waiting) expected = theirs.AtOnce();
-            heard = ours.Soon(line, expected);
+            (string Heard, int Waiting) expected = theirs.CollectNow();
+            heard = ours.CollectExpected(line, expected);
             if (heard.Waiting != expected.Waiting
                 || (heard.Heard != expected.Heard && !NewerReplies.Explain(line, heard.Heard, expected.Heard)))
             {
@@ -106,7 +106,7 @@ internal sealed class WaitingDifferentialTests()
         }
 
         // No further replies may arrive.
-        (string Heard, int Waiting) end = ours.AtOnce();
+        (string Heard, int Waiting) end = ours.CollectNow();
         return end == heard ? "" : $"{said}\n ours: {end}\nredis: {heard}\n\n";
     }
 }

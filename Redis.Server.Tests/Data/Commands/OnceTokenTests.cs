@@ -133,7 +133,7 @@ internal sealed class OnceTokenTests
         _node.Tick(_node.Now + 999);
         Assert.That(Ask("RAFT.ONCE t INCR n"), Is.EqualTo(":1"));
         _node.Tick(_node.Now + 2);
-        Assert.That(_node.Databases.Answers.MemoryBytes == 0, Is.EqualTo(frees));
+        Assert.That(_node.Databases.StoredReplies.MemoryBytes == 0, Is.EqualTo(frees));
         Assert.That(Ask("RAFT.ONCE t INCR n"), Is.EqualTo(frees ? ":2" : ":1"));
     }
 

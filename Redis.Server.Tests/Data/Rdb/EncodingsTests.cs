@@ -179,7 +179,7 @@ internal sealed class EncodingsTests
     {
         ListPack pack = ListPack.Create();
         foreach (string element in elements)
-            pack.Append(PackedElement.Of(Encoding.Latin1.GetBytes(element)));
+            pack.Append(PackedElement.FromText(Encoding.Latin1.GetBytes(element)));
         return pack.Bytes.ToArray();
     }
 

@@ -98,7 +98,7 @@ internal sealed class RdbPrimitivesTests
 
     private static RdbInput Open(RdbOutput output) => new(output.Written.ToArray(), output.Written.Length);
 
-    private sealed class Chunks : IRdbChunks
+    private sealed class Chunks : IRdbChunkSink
     {
         public List<byte> Bytes { get; } = [];
 

@@ -246,7 +246,7 @@ internal sealed class SnapshotViewTests
 
     private static bool CanBeChanged(Redis.Server.Engine.Keyspace keyspace)
     {
-        while (keyspace.ExpireDue(10) > 0)
+        while (keyspace.RemoveExpired(10) > 0)
         {
         }
 

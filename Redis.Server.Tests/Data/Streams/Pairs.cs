@@ -32,7 +32,7 @@ internal sealed class Pairs(params string[] words)
         consumers[1].ActiveTime = 1900;
         for (ulong i = 1; i <= (ulong)entries / 2; i++)
         {
-            group.NoteRead(stream, new StreamId(i, 0));
+            group.RecordRead(stream, new StreamId(i, 0));
             group.SetPending(new StreamId(i, 0), consumers[i % 3], 5000 + (long)i, 1);
         }
 

@@ -51,13 +51,13 @@ internal sealed class TestClient : IDisposable
     /// <param name="door">The TLS settings and credentials.</param>
     /// <param name="version">The TLS version; None for the newest.</param>
     /// <exception cref="AuthenticationException">One side does not trust the other.</exception>
-    public static async Task<TestClient> ConnectAsync(int port, TestDoor door, SslProtocols version = SslProtocols.None)
+    public static async Task<TestClient> ConnectAsync(int port, ClientProfile door, SslProtocols version = SslProtocols.None)
     {
         TestClient client = await ConnectAsync(port);
         try
         {
             if (door.Authority is { } authority)
-                await client.ShakeHandsAsync(authority, door.Successor, door.Certificate, version);
+                await client.ShakeHandsAsync(authority, door.NextAuthority, door.Certificate, version);
             if (door.Login.Length > 0 && await client.AskAsync(["AUTH", .. door.Login]) is var answer and not "+OK")
                 throw new IOException($"The login was answered with {answer}.");
             return client;

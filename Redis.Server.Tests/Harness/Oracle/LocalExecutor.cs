@@ -28,7 +28,7 @@ internal sealed class LocalExecutor : IDisposable
     /// <param name="more">Commands besides the server's own.</param>
     public LocalExecutor(OracleRelease release, params Command[] more)
     {
-        Writer = new RespWriter { Speaks70 = release == OracleRelease.Redis70 };
+        Writer = new RespWriter { UsesRedis70Format = release == OracleRelease.Redis70 };
         _context = new CommandContext
         {
             Databases = new Databases(),
@@ -85,7 +85,7 @@ internal sealed class LocalExecutor : IDisposable
     public long Now { get; set; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
 
     /// <summary>Allows commands to block.</summary>
-    public Waiting Waiting => _context.Waiting;
+    public BlockingCommands Waiting => _context.Waiting;
 
     /// <summary>Instructions that scripts may use.</summary>
     public long ScriptInstructions { get; set; } = ScriptLimits.DefaultInstructions;
@@ -172,7 +172,7 @@ internal sealed class LocalExecutor : IDisposable
             return payload;
 
         AclUser user = new(caller.Name, new AclRules(_context.Table, newSeeAllChannels: false).Parse(caller.Rules));
-        return OnBehalfPayload.Build(CallerRights.TextOf(user, Version), payload.Span);
+        return CallerPayload.Build(CallerCache.TextOf(user, Version), payload.Span);
     }
 
     private void Apply() =>

@@ -112,21 +112,21 @@ internal static class NewerReplies
     /// <summary>Whether two replies, given as text, differ only by a known change between the versions.</summary>
     public static bool Explain(string request, string ours, string theirs) =>
         ours != theirs
-            && (InCommonWords(ours) == InCommonWords(theirs)
-                || InCommonWords(ours) == InCommonWords(InFewestDigits(theirs))
+            && (NormalizeText(ours) == NormalizeText(theirs)
+                || NormalizeText(ours) == NormalizeText(WithShortestDoubles(theirs))
                 || Array.Exists(Requests, one => one.Explains(request, ours, theirs)));
 
     /// <summary>Normalizes <paramref name="reply"/> to a form that is the same for both versions.</summary>
-    public static string InCommonWords(string reply) =>
+    public static string NormalizeText(string reply) =>
         Words.Aggregate(reply, (text, one) => one.Pattern.Replace(text, one.Common));
 
     /// <summary>
     /// The reply's bytes. If it contains doubles, they are in their shortest form and lengths are omitted.
     /// </summary>
-    public static string InCommonDigits(Reply reply)
+    public static string NormalizeDoubles(Reply reply)
     {
         string text = reply.ToString();
-        return Doubles.IsMatch(text) ? Regex.Replace(InFewestDigits(text), @"\$\d+", "$$") : text;
+        return Doubles.IsMatch(text) ? Regex.Replace(WithShortestDoubles(text), @"\$\d+", "$$") : text;
     }
 
     /// <summary>Asserts that the replies are equal, or differ only by a known change between the versions.</summary>
@@ -164,7 +164,7 @@ internal static class NewerReplies
     private static string WithoutName(string line) => Regex.Replace(line, "^[a-z0-9]+: ", "");
 
     /// <summary>Redis 7.0 writes doubles with 17 digits, unless the rest are zeros. Ours have to be exact.</summary>
-    public static string InFewestDigits(string reply) => reply.StartsWith("> ", StringComparison.Ordinal) ? reply
+    public static string WithShortestDoubles(string reply) => reply.StartsWith("> ", StringComparison.Ordinal) ? reply
         : Doubles.Replace(reply, match => match.Value.Count(char.IsAsciiDigit) < 16 ? match.Value : Shortest(match.Value));
 
     private static string Shortest(string number)

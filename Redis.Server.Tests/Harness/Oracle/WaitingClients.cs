@@ -58,7 +58,7 @@ internal sealed class WaitingClients : IDisposable
     /// Returns the replies caused by the last line and the number of blocked clients. The server must have sent all
     /// those replies by the time it answers another client.
     /// </summary>
-    public (string Heard, int Waiting) AtOnce()
+    public (string Heard, int Waiting) CollectNow()
     {
         // Within one event-loop iteration Redis writes in any order; the second PING is answered in a later one.
         _control.Run([new Request("PING")]);
@@ -71,7 +71,7 @@ internal sealed class WaitingClients : IDisposable
     /// Collects the replies to <paramref name="line"/> when the expected result is known, and returns as soon as that
     /// much has arrived.
     /// </summary>
-    public (string Heard, int Waiting) Soon(string line, (string Heard, int Waiting) expected)
+    public (string Heard, int Waiting) CollectExpected(string line, (string Heard, int Waiting) expected)
     {
         Until(() => (Heard.Length >= expected.Heard.Length || NewerReplies.Explain(line, Heard, expected.Heard))
             && Waiting == expected.Waiting);
@@ -111,7 +111,7 @@ internal sealed class WaitingClients : IDisposable
         {
             foreach (Reply reply in client.Poll())
             {
-                _heard[name] = _heard.GetValueOrDefault(name) + NewerReplies.InCommonDigits(reply);
+                _heard[name] = _heard.GetValueOrDefault(name) + NewerReplies.NormalizeDoubles(reply);
                 _unanswered[name]--;
             }
         }

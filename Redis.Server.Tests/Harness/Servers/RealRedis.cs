@@ -15,9 +15,9 @@ internal sealed class RealRedis : IDisposable
     private readonly string _directory = System.IO.Directory.CreateTempSubdirectory("redis").FullName;
     private readonly Process _process;
 
-    private readonly TestDoor _door;
+    private readonly ClientProfile _door;
 
-    private RealRedis(string executable, int port, TestDoor door, string[] options)
+    private RealRedis(string executable, int port, ClientProfile door, string[] options)
     {
         (Port, _door) = (port, door);
         ProcessStartInfo start = new(
@@ -43,14 +43,14 @@ internal sealed class RealRedis : IDisposable
     public string SavedFile => Path.Combine(_directory, "dump.rdb");
 
     /// <summary>Starts a server. If none is installed the test is skipped, except in CI.</summary>
-    public static Task<RealRedis> StartAsync(params string[] options) => StartAsync(TestDoor.Plain, options);
+    public static Task<RealRedis> StartAsync(params string[] options) => StartAsync(ClientProfile.Plain, options);
 
     /// <summary>Starts a server, with TLS settings and credentials for the test's own connections.</summary>
-    public static Task<RealRedis> StartAsync(TestDoor door, params string[] options) =>
+    public static Task<RealRedis> StartAsync(ClientProfile door, params string[] options) =>
         StartAsync(RedisServer, door, options);
 
     /// <summary>Starts a compatible server such as <see cref="Valkey"/>, which may be missing even in CI.</summary>
-    public static async Task<RealRedis> StartAsync(string program, TestDoor door, params string[] options)
+    public static async Task<RealRedis> StartAsync(string program, ClientProfile door, params string[] options)
     {
         string? executable = InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program);
         if (executable is null)
@@ -80,7 +80,7 @@ internal sealed class RealRedis : IDisposable
         return redis;
     }
 
-    public Task<TestClient> ConnectAsync() => _door == TestDoor.Plain ? TestClient.ConnectAsync(Port)
+    public Task<TestClient> ConnectAsync() => _door == ClientProfile.Plain ? TestClient.ConnectAsync(Port)
         : TestClient.ConnectAsync(Port, _door);
 
     public async Task<string> AskAsync(params string[] words)
@@ -110,7 +110,7 @@ internal sealed class RealRedis : IDisposable
     /// <summary>
     /// Waits until one replica has everything written so far. WAIT covers only the connection's own writes.
     /// </summary>
-    public Task FollowedAsync() => Eventually.TrueAsync("the replica to have everything", async () =>
+    public Task WaitForReplicaAsync() => Eventually.TrueAsync("the replica to have everything", async () =>
     {
         using TestClient client = await ConnectAsync();
         // Twice: a write before the first replica has no offset, so WAIT would count a replica that is still loading.

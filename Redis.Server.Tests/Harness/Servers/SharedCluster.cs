@@ -5,10 +5,10 @@ namespace Redis.Server.Tests.Harness;
 /// <summary>
 /// One cluster for all tests of a fixture. After each test, stopped nodes are restarted and the cluster settles.
 /// </summary>
-internal abstract class SharedCluster(int nodes, TestDoor door, params string[] options)
+internal abstract class SharedCluster(int nodes, ClientProfile door, params string[] options)
 {
     protected SharedCluster(int nodes, params string[] options)
-        : this(nodes, TestDoor.Plain, options)
+        : this(nodes, ClientProfile.Plain, options)
     {
     }
 

@@ -21,7 +21,7 @@ internal sealed class TestCluster : IDisposable
     public IReadOnlyList<TestNode> Nodes => _nodes;
 
     /// <summary>How this test's clients connect.</summary>
-    public TestDoor Door { get; init; } = TestDoor.Plain;
+    public ClientProfile Door { get; init; } = ClientProfile.Plain;
 
     /// <summary>The executable for added nodes, if not this build (<see cref="TestNode.Program"/>).</summary>
     public string? Program { get; init; }
@@ -33,10 +33,10 @@ internal sealed class TestCluster : IDisposable
 
     /// <summary>Starts a cluster in which all nodes are voters and the first one initially leads.</summary>
     public static Task<TestCluster> FormAsync(int nodes, params string[] options) =>
-        FormAsync(nodes, TestDoor.Plain, options);
+        FormAsync(nodes, ClientProfile.Plain, options);
 
     /// <summary>Starts a cluster whose clients use other TLS settings or credentials.</summary>
-    public static async Task<TestCluster> FormAsync(int nodes, TestDoor door, params string[] options)
+    public static async Task<TestCluster> FormAsync(int nodes, ClientProfile door, params string[] options)
     {
         TestCluster cluster = new(options) { Door = door };
         try
@@ -60,14 +60,14 @@ internal sealed class TestCluster : IDisposable
     public Task<IReadOnlyList<TestNode>> AddAsync(int count, params string[] options) => AddAsync(count, Door, options);
 
     /// <summary>Starts more nodes whose clients use other TLS settings or credentials.</summary>
-    public async Task<IReadOnlyList<TestNode>> AddAsync(int count, TestDoor door, params string[] options)
+    public async Task<IReadOnlyList<TestNode>> AddAsync(int count, ClientProfile door, params string[] options)
     {
         List<TestNode> added = [];
         for (int i = 0; i < count; i++)
         {
             TestNode node = new(Path.Combine(Root, $"node{_nodes.Count + 1}"), [.. _options, .. options])
             {
-                Door = door,
+                Profile = door,
                 Program = Program
             };
             _nodes.Add(node);

@@ -9,7 +9,7 @@ namespace Redis.Server.Tests.Harness;
 internal sealed class TestNode(string directory, params string[] options) : IDisposable
 {
     /// <summary>A placeholder for <see cref="SecondPort"/> in options.</summary>
-    public const string ItsSecondPort = "its second port";
+    public const string SecondPortPlaceholder = "its second port";
 
     private readonly string[] _options = options;
     private ServerProcess? _process;
@@ -22,7 +22,7 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
     public string Directory { get; } = directory;
 
     /// <summary>How clients connect. With TLS, the node has no plain-text port.</summary>
-    public TestDoor Door { get; set; } = TestDoor.Plain;
+    public ClientProfile Profile { get; set; } = ClientProfile.Plain;
 
     public string Address => $"127.0.0.1:{Port}";
 
@@ -51,10 +51,10 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
         System.IO.Directory.CreateDirectory(Directory);
         _process?.Dispose();
         _process = ServerProcess.Start(environment, [
-            .. Door.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"],
+            .. Profile.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"],
             Port.ToString(CultureInfo.InvariantCulture), "--bind", "127.0.0.1", "--dir", Directory,
             "--raft.addr", Advertised ?? Address,
-            .. _options.Select(option => option == ItsSecondPort ? $"{SecondPort}" : option), .. more], OpenFiles,
+            .. _options.Select(option => option == SecondPortPlaceholder ? $"{SecondPort}" : option), .. more], OpenFiles,
             Program);
     }
 
@@ -83,10 +83,10 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
         return Process.ExitAsync();
     }
 
-    public Task<TestClient> ConnectAsync() => ConnectAsync(Door);
+    public Task<TestClient> ConnectAsync() => ConnectAsync(Profile);
 
-    public Task<TestClient> ConnectAsync(TestDoor door) =>
-        door == TestDoor.Plain ? TestClient.ConnectAsync(Port) : TestClient.ConnectAsync(Port, door);
+    public Task<TestClient> ConnectAsync(ClientProfile door) =>
+        door == ClientProfile.Plain ? TestClient.ConnectAsync(Port) : TestClient.ConnectAsync(Port, door);
 
     /// <summary>One command on a connection of its own.</summary>
     public async Task<string> AskAsync(params string[] words)

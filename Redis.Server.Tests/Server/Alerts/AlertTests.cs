@@ -72,7 +72,7 @@ internal sealed partial class AlertTests
         using TestCluster cluster = new(
             [.. authority.ServerOptions("node"),
                 "--metrics-port", $"{port}"])
-        { Door = new TestDoor(authority, authority.Issue("admin")) };
+        { Door = new ClientProfile(authority, authority.Issue("admin")) };
         TestNode node = await cluster.AddAsync();
         await cluster.FormAsync();
         await FiresAsync([port], "RedisRaftCertificateExpires");

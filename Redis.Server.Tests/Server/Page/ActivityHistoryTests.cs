@@ -13,7 +13,7 @@ internal sealed class ActivityHistoryTests
     [Test]
     public void EachInterval_HasItsRequestsAndLatencies()
     {
-        ReplyTimes times = new();
+        ReplyLatencySampler times = new();
         ActivityHistory history = new(times);
         history.Sample(1000, 500);
         for (int i = 1; i <= 100; i++)
@@ -30,7 +30,7 @@ internal sealed class ActivityHistoryTests
     [Test]
     public void AnHourIsKept_EvenIfTheProcessWasPaused()
     {
-        ActivityHistory history = new(new ReplyTimes());
+        ActivityHistory history = new(new ReplyLatencySampler());
         for (int i = 0; i <= 300; i++)
             history.Sample(i * Step, i * 15L * i);
         Assert.That(history.Latest, Has.Count.EqualTo(ActivityHistory.Steps));
@@ -47,14 +47,14 @@ internal sealed class ActivityHistoryTests
     [Test]
     public void OnlyTheLatestTimesCount()
     {
-        ReplyTimes times = new();
-        Assert.That(times.Sum(), Is.EqualTo((0L, 0L)));
-        times.Ask();
+        ReplyLatencySampler times = new();
+        Assert.That(times.Percentiles(), Is.EqualTo((0L, 0L)));
+        times.RequestSample();
         Assert.That(times.IsDue, Is.True);
         times.End(times.Begin());
         Assert.That(times.IsDue, Is.False);
-        for (int i = 0; i < ReplyTimes.Kept; i++)
+        for (int i = 0; i < ReplyLatencySampler.Capacity; i++)
             times.Add(7);
-        Assert.That(times.Sum(), Is.EqualTo((7L, 7L)));
+        Assert.That(times.Percentiles(), Is.EqualTo((7L, 7L)));
     }
 }

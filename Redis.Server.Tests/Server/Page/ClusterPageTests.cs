@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Server.Page;
 /// <summary>http://NODE:9121/ of real nodes.</summary>
 [TestFixture]
 [Category("Long")]
-internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", TestNode.ItsSecondPort)
+internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", TestNode.SecondPortPlaceholder)
 {
     private const string HostileKey = "<img src=x onerror=\"document.title='taken over'\"><b>bold</b>";
 

@@ -24,7 +24,7 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
     /// <summary>
     /// The error reply for a denied client request, without the leading dash. It reveals no key or channel name.
     /// </summary>
-    public string Reply(string user, Command command) => "NOPERM " + Why(user, command);
+    public string Reply(string user, Command command) => "NOPERM " + Explain(user, command);
 
     /// <summary>The reply in EXEC's array when the rules changed since the command was queued.</summary>
     public string ReplyInExec() =>
@@ -37,12 +37,12 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
         };
 
     /// <summary>The error for a denied command inside a script, without the error code.</summary>
-    public string ReplyInScript(string user, Command command) => "ACL failure in script: " + Why(user, command);
+    public string ReplyInScript(string user, Command command) => "ACL failure in script: " + Explain(user, command);
 
     /// <summary>
     /// The script error as worded by release 0.1.0 and Redis 7.0, which does not include the user name.
     /// </summary>
-    public string ReplyInOldScript() => "The user executing the script " + Reason switch
+    public string LegacyReplyInScript() => "The user executing the script " + Reason switch
     {
         AclReason.Key => "can't access at least one of the keys mentioned in the command arguments",
         AclReason.Channel => "can't publish to the channel mentioned in the command",
@@ -54,17 +54,17 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
     {
         AclReason.Key => $"User {user} has no permissions to access the '{AclText.Of(args[Position])}' key",
         AclReason.Channel => $"User {user} has no permissions to access the '{AclText.Of(args[Position])}' channel",
-        _ => NotToRun(user, command),
+        _ => CommandDeniedText(user, command),
     };
 
-    private string Why(string user, Command command) => Reason switch
+    private string Explain(string user, Command command) => Reason switch
     {
         AclReason.Key => "No permissions to access a key",
         AclReason.Channel => "No permissions to access a channel",
-        _ => NotToRun(user, command),
+        _ => CommandDeniedText(user, command),
     };
 
-    private static string NotToRun(string user, Command command) =>
+    private static string CommandDeniedText(string user, Command command) =>
         $"User {user} has no permissions to run the '{command.FullName}' command";
 
     /// <summary>The "object" field of the ACL LOG entry: the denied command, key or channel.</summary>

@@ -12,7 +12,7 @@ namespace Redis.Server.Engine;
 internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int groupVersion = GroupVersion.Newest)
 {
     public const string InvalidName = "ERR Usernames can't contain spaces or null characters";
-    public const string DefaultStays = "ERR The 'default' user cannot be removed";
+    public const string CannotRemoveDefault = "ERR The 'default' user cannot be removed";
 
     private static readonly SearchValues<byte> Spaces = SearchValues.Create(" \t\n\v\f\r\0"u8);
 
@@ -47,7 +47,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
     }
 
     /// <summary>Whether any rule is invalid regardless of the user it is applied to.</summary>
-    public bool AreWrong(IReadOnlyList<string> rules) =>
+    public bool HasInvalidRule(IReadOnlyList<string> rules) =>
         !TryMerge(rules, out List<string> merged, out _) || merged.Exists(rule => Apply(NewUser(), rule)
             is AclRuleError.Syntax or AclRuleError.UnknownCommand or AclRuleError.BadHash
             or AclRuleError.FirstArgumentOfSubcommand or AclRuleError.Databases);
@@ -139,11 +139,11 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
                 Reset(rights);
                 return AclRuleError.None;
             default:
-                return ApplyMarked(rights, rule);
+                return ApplyPrefixed(rights, rule);
         }
     }
 
-    private AclRuleError ApplyMarked(AclRights rights, string rule)
+    private AclRuleError ApplyPrefixed(AclRights rights, string rule)
     {
         switch (rule.Length > 0 ? rule[0] : ' ')
         {

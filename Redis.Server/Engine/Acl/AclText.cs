@@ -23,7 +23,7 @@ internal static class AclText
     }
 
     /// <summary>Converts the value of a configuration option to the Latin-1 representation.</summary>
-    public static string OfOption(string value) => Of(ByteText.Bytes(value));
+    public static string OfOption(string value) => Of(ByteText.Encode(value));
 
     /// <summary>Serializes rights for <see cref="AclRules.Parse"/>. Spaces inside a rule are escaped.</summary>
     public static string Rules(AclRights rights) => Joined(List(rights, isStored: true));
@@ -32,7 +32,7 @@ internal static class AclText
     /// Serializes rights without the rules about unimplemented commands, which release 0.2.0 cannot parse.
     /// </summary>
     public static string PortableRules(AclRights rights) =>
-        Joined(List(rights, static commands => commands.Rules.Where(rule => !AbsentCommands.AreNamedBy(rule)),
+        Joined(List(rights, static commands => commands.Rules.Where(rule => !UnimplementedCommands.AreNamedBy(rule)),
             isStored: true));
 
     /// <summary>

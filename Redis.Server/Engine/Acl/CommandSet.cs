@@ -19,7 +19,7 @@ internal sealed class CommandSet
     public IEnumerable<string> Rules => _rules.Prepend(IncludesFuture ? "+@all" : "-@all");
 
     /// <summary>Records an applied rule, replacing earlier rules about the same command or category.</summary>
-    public void Keep(string rule)
+    public void RecordRule(string rule)
     {
         string kept = string.Create(rule.Length, rule, static (lower, given) =>
             System.Text.Ascii.ToLower(given, lower, out _));

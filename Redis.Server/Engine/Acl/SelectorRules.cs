@@ -63,13 +63,13 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
             _ => ChangeCommand(selector, rule),
         };
         if (error == AclRuleError.UnknownCommand && groupVersion >= GroupVersion.Redis88Details
-            && AbsentCommands.AreNamedBy(rule))
+            && UnimplementedCommands.AreNamedBy(rule))
         {
             error = AclRuleError.None;
         }
 
         if (error == AclRuleError.None)
-            selector.Commands.Keep(rule);
+            selector.Commands.RecordRule(rule);
 
         return error;
     }

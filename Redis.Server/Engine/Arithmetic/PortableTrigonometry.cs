@@ -15,7 +15,7 @@ internal static class PortableTrigonometry
     private const double Tiny = 1e-9;
 
     // Up to this, 159 bits of pi/2 are enough to reduce an argument.
-    private const double Moderate = 1 << 20;
+    private const double FastReductionLimit = 1 << 20;
 
     // Enough bits of pi/2 for the largest double, and for the digits that cancel.
     private const int PiBits = 1280;
@@ -47,14 +47,14 @@ internal static class PortableTrigonometry
     }
 
     public static double Asin(double x) => Math.Abs(x) < Tiny ? x
-        : Math.Abs(x) <= 1 ? Math.CopySign(Angle(Math.Abs(x), OtherLeg(x)).High, x) : double.NaN;
+        : Math.Abs(x) <= 1 ? Math.CopySign(Angle(Math.Abs(x), SqrtOneMinusSquare(x)).High, x) : double.NaN;
 
     public static double Acos(double x)
     {
         if (!(Math.Abs(x) <= 1))
             return double.NaN;
 
-        DoubleDouble angle = Angle(OtherLeg(x), Math.Abs(x));
+        DoubleDouble angle = Angle(SqrtOneMinusSquare(x), Math.Abs(x));
         return (x < 0 ? Pi - angle : angle).High;
     }
 
@@ -80,7 +80,7 @@ internal static class PortableTrigonometry
     /// <summary>x = quadrant * pi/2 + result, modulo 2 pi; the result is within about pi/4 of zero.</summary>
     private static DoubleDouble Reduce(double x, out int quadrant)
     {
-        if (Math.Abs(x) > Moderate)
+        if (Math.Abs(x) > FastReductionLimit)
             return ReduceLarge(x, out quadrant);
 
         double turns = Math.Round(x * (2 / Math.PI));
@@ -124,7 +124,7 @@ internal static class PortableTrigonometry
     }
 
     /// <summary>sqrt(1 - x^2).</summary>
-    private static DoubleDouble OtherLeg(double x) => (DoubleDouble.Product(-x, x) + 1).Sqrt();
+    private static DoubleDouble SqrtOneMinusSquare(double x) => (DoubleDouble.Product(-x, x) + 1).Sqrt();
 
     /// <summary>
     /// Computes atan(rise / run) in the first quadrant, as the nearest table value plus a small correction.

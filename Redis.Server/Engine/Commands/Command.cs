@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 internal delegate void CommandHandler(CommandContext context, CommandArgs args);
 
 /// <summary>A predicate on the arguments of a command call.</summary>
-internal delegate bool CallTest(CommandArgs args);
+internal delegate bool CallPredicate(CommandArgs args);
 
 /// <summary>Adds or removes key positions for a command call. Returns false if the arguments are malformed.</summary>
 internal delegate bool KeySearch(CommandArgs args, List<KeyPosition> keys);
@@ -65,7 +65,7 @@ internal class Command
     public byte[] OwnName => field ??= System.Text.Encoding.ASCII.GetBytes(Container?.Name ?? Name);
 
     /// <summary>The hash of <see cref="OwnName"/>, used in request fingerprints.</summary>
-    public ulong NameSum => field == 0 ? field = SipHash.Hash(OwnName) : field;
+    public ulong NameHash => field == 0 ? field = SipHash.Hash(OwnName) : field;
 
     /// <summary>The name including the container, such as "get" or "object|encoding".</summary>
     public string FullName { get; private set; }
@@ -125,7 +125,7 @@ internal class Command
     public KeyUse? KeyFlagsOf { get; init; }
 
     /// <summary>Selects the calls that may change keys outside the selected database; null if none can.</summary>
-    public CallTest? ReachesOtherDatabaseIf { get; init; }
+    public CallPredicate? ReachesOtherDatabaseIf { get; init; }
 
     /// <summary>The position of the key if the command has exactly one; otherwise 0.</summary>
     public int OnlyKeyAt { get; }
@@ -173,13 +173,13 @@ internal class Command
     public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.Quick);
 
     /// <summary>Selects the quick calls of a command that is not always quick.</summary>
-    public CallTest? QuickIf { get; init; }
+    public CallPredicate? QuickIf { get; init; }
 
     /// <summary>Whether this call is quick.</summary>
     public bool IsQuickCall(CommandArgs args) => IsQuick || QuickIf?.Invoke(args) == true;
 
-    /// <inheritdoc cref="CommandTraits.AsksForRights"/>
-    public virtual bool AsksForRights => Has(CommandTraits.AsksForRights);
+    /// <inheritdoc cref="CommandTraits.NeedsCallerRights"/>
+    public virtual bool NeedsCallerRights => Has(CommandTraits.NeedsCallerRights);
 
     /// <summary>Whether it changes data.</summary>
     public bool IsWrite => Has(CommandFlags.Write);
@@ -193,13 +193,13 @@ internal class Command
     public bool MayWrite => (Flags & (CommandFlags.Write | CommandFlags.MayReplicate)) != 0;
 
     /// <summary>Whether it reads or changes data.</summary>
-    public bool IsAboutData => MayWrite || Has(CommandFlags.ReadOnly);
+    public bool AccessesData => MayWrite || Has(CommandFlags.ReadOnly);
 
     /// <summary>Whether it goes through the log.</summary>
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
 
     /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
-    public CallTest? WaitsIf { get; init; }
+    public CallPredicate? WaitsIf { get; init; }
 
     /// <summary>
     /// Whether this call may block. If so it goes through the log even if it only reads (XREAD), because blocked
@@ -208,7 +208,7 @@ internal class Command
     public bool MayWait(CommandArgs args) => Has(CommandFlags.Blocking) && (WaitsIf is null || WaitsIf(args));
 
     /// <summary>Whether the command takes effect on receipt, before earlier pipelined commands have run.</summary>
-    public virtual bool ActsAhead => false;
+    public virtual bool RunsOnReceipt => false;
 
     /// <summary>Whether all of <paramref name="flags"/> are set.</summary>
     public bool Has(CommandFlags flags) => (Flags & flags) == flags;

@@ -7,7 +7,7 @@ namespace Redis.Server.Engine;
 internal sealed class CommandContext
 {
     private readonly DeterministicRandom _random = new();
-    private Waiting? _waiting;
+    private BlockingCommands? _waiting;
     private bool _isSeeded;
     private long _reads;
 
@@ -44,13 +44,13 @@ internal sealed class CommandContext
     /// Whether replies follow Redis 8.8 where it differs from 7.0. Scripts can store replies, so all members must
     /// switch at the same entry.
     /// </summary>
-    public bool Speaks88 => Version >= GroupVersion.Redis88 && !Reply.Speaks70;
+    public bool UsesRedis88Replies => Version >= GroupVersion.Redis88 && !Reply.UsesRedis70Format;
 
     /// <summary>State that other parts and modules attach to this context.</summary>
-    public PartsOf<CommandContext> Parts => field ??= new PartsOf<CommandContext>(this);
+    public AttachedParts<CommandContext> Parts => field ??= new AttachedParts<CommandContext>(this);
 
     /// <summary>The replicated users.</summary>
-    public SharedUsers Users { get => field ??= new SharedUsers(Table, static _ => { }); set; }
+    public ReplicatedUsers Users { get => field ??= new ReplicatedUsers(Table, static _ => { }); set; }
 
     /// <summary>The kinds of entries that modules add, by the first byte of their payload.</summary>
     public Dictionary<byte, EntryKind> EntryKinds { get; } = [];
@@ -72,13 +72,13 @@ internal sealed class CommandContext
     /// <summary>
     /// Whether the data are replicated from an upstream Redis, which then also decides when keys expire.
     /// </summary>
-    public bool IsCopy { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+    public bool IsReplica { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Set by a module that can make the data read-only; null without one.</summary>
     public IWriteGuard? WriteGuard { get; set; }
 
     /// <summary>Whether entries delete expired keys that no command touches.</summary>
-    public bool ExpiresActively => Options.ExpiresActively && !IsCopy;
+    public bool ExpiresActively => Options.ExpiresActively && !IsReplica;
 
     /// <summary>
     /// The cluster time at which a key expires or a blocked command times out, which needs an entry; long.MaxValue if
@@ -108,7 +108,7 @@ internal sealed class CommandContext
     public int Majority { get; private set; } = 1;
 
     /// <summary>The writer for the reply of the running command.</summary>
-    public RespWriter Reply { get; set; } = new() { IsInBlocks = true };
+    public RespWriter Reply { get; set; } = new() { UsesBlocks = true };
 
     /// <summary>Called after a synchronous flush, so that invalidation messages precede its reply.</summary>
     public Action Flushed { get; set; } = static () => { };
@@ -119,8 +119,8 @@ internal sealed class CommandContext
     /// </summary>
     public long Now => Databases.Now;
 
-    /// <summary>Keys whose expiry time is at most this count as expired (<see cref="Databases.Horizon"/>).</summary>
-    public long Horizon => Databases.Horizon;
+    /// <summary>Keys whose expiry time is at most this count as expired (<see cref="Databases.ExpiryCutoff"/>).</summary>
+    public long Horizon => Databases.ExpiryCutoff;
 
     /// <summary>
     /// For an entry, <see cref="Now"/>. For a read, the leader's clock, which advances even while the log is idle.
@@ -135,35 +135,35 @@ internal sealed class CommandContext
 
     /// <summary>
     /// Set by a read that computed something worth storing, such as the estimate of PFCOUNT. The command is then
-    /// proposed as an entry, if <see cref="MayHaveFindings"/> allows it.
+    /// proposed as an entry, if <see cref="MayWriteBack"/> allows it.
     /// </summary>
-    public bool HasFindings { get; set; }
+    public bool NeedsWriteBack { get; set; }
 
     /// <summary>Whether the running read may be proposed as an entry: on the leader, in its first run.</summary>
-    public bool MayHaveFindings => Databases.LeaderClock > 0 && !IgnoresFindings;
+    public bool MayWriteBack => Databases.LeaderClock > 0 && !SkipsWriteBack;
 
     /// <summary>Set for reads at a follower, which wait for a tick but are never proposed as an entry.</summary>
-    public bool IgnoresFindings { get; set; }
+    public bool SkipsWriteBack { get; set; }
 
     /// <summary>
     /// Whether the read will be repeated: after an entry that it needs, or on the dedicated thread because its reply is
     /// long.
     /// </summary>
-    public bool IsRunAgain => Reply.IsPutOff || (Databases.LeaderClock > 0 && (Databases.MetDueKey || HasFindings));
+    public bool WillRunAgain => Reply.IsDeferred || (Databases.LeaderClock > 0 && (Databases.SawExpiredKey || NeedsWriteBack));
 
     /// <summary>The keys that the client of a read watches; null if the client cannot watch keys.</summary>
     public WatchSet? Watches { get; set; }
 
     /// <summary>
     /// The calling user, or null if that user is unrestricted. Set only for commands that check permissions while they
-    /// run (<see cref="Command.AsksForRights"/>).
+    /// run (<see cref="Command.NeedsCallerRights"/>).
     /// </summary>
     public ICaller? Caller { get; set; }
 
     /// <summary>
     /// Records denials of <see cref="Caller"/> in the ACL log of the client's node; null on other nodes.
     /// </summary>
-    public IRefusalWitness? Witness { get; set; }
+    public IAclErrorObserver? DenialObserver { get; set; }
 
     /// <summary>
     /// Called for each read command of the running script, for client tracking; null if tracking is off.
@@ -174,16 +174,16 @@ internal sealed class CommandContext
     public ICallMeter? CallMeter { get; set; }
 
     /// <summary>Shows the running script's calls to MONITOR clients; null if there are none.</summary>
-    public ICallWitness? CallWitness { get; set; }
+    public IScriptCallObserver? CallObserver { get; set; }
 
     /// <summary>The blocking commands that are waiting for keys.</summary>
-    public Waiting Waiting => _waiting ??= new Waiting(this);
+    public BlockingCommands Waiting => _waiting ??= new BlockingCommands(this);
 
     /// <summary>Decides whether transactions that depend on WATCH run.</summary>
     public ReplicatedWatches ReplicatedWatches => field ??= new ReplicatedWatches(this);
 
     /// <summary>Runs requests that have an idempotency token, and stores their replies.</summary>
-    public OnceRuns Once => field ??= new OnceRuns(this);
+    public OnceExecutor Once => field ??= new OnceExecutor(this);
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
     public DeterministicRandom Random
@@ -206,7 +206,7 @@ internal sealed class CommandContext
     /// Random numbers that only affect the reply. Nodes skip replies that nobody reads, so unless a script reads this
     /// one, the numbers come from a copy and later commands of the entry are unaffected.
     /// </summary>
-    public DeterministicRandom RandomOfReply => RepliesToScript && !Once.MayCutOff(Reply) ? Random : Random.Copy();
+    public DeterministicRandom RandomForReply => RepliesToScript && !Once.MayTruncate(Reply) ? Random : Random.Copy();
 
     public void Select(int number)
     {
@@ -238,8 +238,8 @@ internal sealed class CommandContext
     public void EndEntry(int expiries)
     {
         Waiting.EndEntry();
-        Databases.ExpireDue(expiries);
-        Databases.Answers.ExpireDue(Now);
+        Databases.RemoveExpired(expiries);
+        Databases.StoredReplies.ExpireDue(Now);
         Waiting.EndEntry(); // the group that a consumer waits in may have expired
         ReplicatedWatches.EndEntry();
         Databases.EndEntry();

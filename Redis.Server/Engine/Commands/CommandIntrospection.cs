@@ -114,7 +114,7 @@ internal static class CommandIntrospection
     private static void GetKeys(CommandTable table, CommandArgs args, RespWriter reply, bool withFlags)
     {
         CommandArgs called = args.From(2);
-        called = OnceCommand.Proper(table.Find(called[0]), called);
+        called = OnceCommand.Unwrap(table.Find(called[0]), called);
         Command? command = table.Find(called[0]);
         if (command is { Subcommands.Count: > 0 } && called.Count > 1)
             command = table.FindSubcommand(command, called[1]);

@@ -13,7 +13,7 @@ internal enum CommandTraits
     /// The command checks its caller's permissions while it runs, because it runs other commands or reads keys that its
     /// arguments do not name.
     /// </summary>
-    AsksForRights = 1 << 1,
+    NeedsCallerRights = 1 << 1,
 
     /// <summary>The command watches keys (WATCH).</summary>
     Watches = 1 << 2,
@@ -34,7 +34,7 @@ internal enum CommandTraits
     ChangesPart = 1 << 7,
 
     /// <summary>The command is used in the Redis replication stream to change only a key's TTL.</summary>
-    TellsExpiry = 1 << 8,
+    ReplicatesExpiry = 1 << 8,
 
     /// <summary>The first argument is a channel, which the ACL must allow.</summary>
     NamesChannel = 1 << 9,
@@ -49,7 +49,7 @@ internal enum CommandTraits
     /// Followers accept the command regardless of raft.follower-proxy, because client libraries publish on the node
     /// where they subscribe.
     /// </summary>
-    IsTakenAnywhere = 1 << 12,
+    AcceptedByFollowers = 1 << 12,
 
     /// <summary>The first argument is the source of a script that may write.</summary>
     NamesScript = 1 << 13,

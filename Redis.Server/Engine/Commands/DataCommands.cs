@@ -41,6 +41,6 @@ internal static class DataCommands
         .. DumpCommands.Rows,
         .. WatchCommands.Rows,
         OnceCommand.Row,
-        AnswersCommand.Row,
+        ImportRepliesCommand.Row,
     ];
 }

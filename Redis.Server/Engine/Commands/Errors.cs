@@ -31,7 +31,7 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> OutOfRange => "ERR value is out of range"u8;
 
-    public static ReadOnlySpan<byte> NotLeast =>
+    public static ReadOnlySpan<byte> NotNegatable =>
         "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"u8;
 
     public static ReadOnlySpan<byte> TimeoutTooLong => "ERR timeout is out of range"u8;
@@ -46,7 +46,7 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> NotInTransaction => "ERR Command not allowed inside a transaction"u8;
 
-    public static ReadOnlySpan<byte> TokenOfAnother => "ERR the token belongs to another request"u8;
+    public static ReadOnlySpan<byte> TokenReused => "ERR the token belongs to another request"u8;
 
     public static ReadOnlySpan<byte> OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'."u8;
 
@@ -61,6 +61,6 @@ internal static class Errors
     /// <summary>
     /// The error for a feature that an older member may not support. All members reject it, so none diverges.
     /// </summary>
-    public static string NotKnownToAll(string command) =>
+    public static string NotSupportedByAll(string command) =>
         $"ERR '{command}' can be used once all nodes of the cluster run a release that knows it: INFO raft shows their versions";
 }

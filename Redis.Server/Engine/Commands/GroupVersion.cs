@@ -27,7 +27,7 @@ internal static class GroupVersion
     /// </summary>
     public const int Redis88Details = 4;
 
-    /// <summary>Streams, and hash field TTLs stored beside the hash in snapshots (<see cref="FieldTimes"/>).</summary>
+    /// <summary>Streams, and hash field TTLs stored beside the hash in snapshots (<see cref="HashFieldExpiries"/>).</summary>
     public const int Streams = 2;
 
     /// <summary>Databases other than 0 (<see cref="DatabasePayload"/>).</summary>
@@ -43,7 +43,7 @@ internal static class GroupVersion
     public const int NewerPayloads = 2;
 
     /// <summary>A set's encoding is chosen up front when many members are added at once.</summary>
-    public const int SetForms = 2;
+    public const int PresizedSets = 2;
 
     /// <summary>Sharding across several Raft groups.</summary>
     public const int Shards = 2;
@@ -58,13 +58,13 @@ internal static class GroupVersion
     public const int FirstKeyOfWaiters = 2;
 
     /// <summary>LREM rejects a count of long.MinValue, which cannot be negated.</summary>
-    public const int LeastCounts = 2;
+    public const int LremMinCount = 2;
 
-    /// <summary>A cluster detects and breaks a replication loop (<see cref="SourceStep.LeadsBack"/>).</summary>
-    public const int Loops = 3;
+    /// <summary>A cluster detects and breaks a replication loop (<see cref="SourceStep.LoopDetected"/>).</summary>
+    public const int ReplicationLoops = 3;
 
     /// <summary>Local limits do not reject writes that the upstream Redis has accepted.</summary>
-    public const int SourceDecides = 3;
+    public const int SourceBypassesLimits = 3;
 
     /// <summary>
     /// SORT … BY … LIMIT and GEOSEARCH … COUNT break ties as Redis does, and send the result to Redis replicas.
@@ -91,7 +91,7 @@ internal static class GroupVersion
     public const int LibraryParts = 3;
 
     /// <summary>Scripts may call node-local commands (INFO). The leader's reply is replicated as an entry.</summary>
-    public const int NodeAnswers = 3;
+    public const int ScriptNodeQueries = 3;
 
     /// <summary>Learners. An older leader would promote them to voters.</summary>
     public const int Learners = 3;
@@ -106,7 +106,7 @@ internal static class GroupVersion
     public const int OrderedMetadata = 4;
 
     /// <summary>Joint consensus. An older node cannot read a joint configuration.</summary>
-    public const int JointMembers = 3;
+    public const int JointConsensus = 3;
 
     /// <summary>Idempotent requests with stored replies (RAFT.ONCE).</summary>
     public const int Once = 3;
@@ -147,10 +147,10 @@ internal static class GroupVersion
     public const int LogArchive = 4;
 
     /// <summary>
-    /// Every node replies to its own clients: entries carry a proposal id (<c>NamedPayload</c>), and
+    /// Every node replies to its own clients: entries carry a proposal id (<c>ProposalIdPayload</c>), and
     /// blocked commands survive a leader change.
     /// </summary>
-    public const int Names = 3;
+    public const int ProposalIds = 3;
 
     /// <summary>After an election a blocked command is served only once its node has confirmed it.</summary>
     public const int SuspendedWaits = 4;
@@ -182,7 +182,7 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
             extras.Add(Field,
                 System.Text.Encoding.ASCII.GetBytes(context.Version.ToString(CultureInfo.InvariantCulture)));
             extras.Add(System.Text.Encoding.ASCII.GetString(RdbFile.OrderField),
-                RdbFile.RefusalOfOldVersions.ToArray());
+                RdbFile.OldVersionRejectionMarker.ToArray());
         }
     }
 

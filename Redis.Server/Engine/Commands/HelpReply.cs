@@ -19,7 +19,7 @@ internal static class HelpReply
         foreach (string line in lines)
             reply.SimpleString(Encoding.ASCII.GetBytes(line));
         reply.SimpleString("HELP"u8);
-        reply.SimpleString(reply.Speaks70 ? "    Prints this help."u8 : "    Print this help."u8);
+        reply.SimpleString(reply.UsesRedis70Format ? "    Prints this help."u8 : "    Print this help."u8);
     }
 
     private static Dictionary<string, List<string>> Load()

@@ -9,13 +9,13 @@ internal interface ICallMeter
     /// <summary>
     /// Records an executed command. <paramref name="started"/> is the value of <see cref="Now"/> before it ran.
     /// </summary>
-    void Ran(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply);
+    void OnExecuted(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply);
 
     /// <summary>Records a command that was rejected before execution.</summary>
-    void Refused(Command? command, ReadOnlySpan<byte> error);
+    void OnRejected(Command? command, ReadOnlySpan<byte> error);
 
     /// <summary>Records the failure of a blocked command. The error reply itself has already been counted.</summary>
     /// <param name="command">The command, whose call was counted when it blocked.</param>
     /// <param name="isRefused">Whether it failed because its user lost permission.</param>
-    void FailedLate(Command command, bool isRefused);
+    void OnBlockedCommandFailed(Command command, bool isRefused);
 }

@@ -10,19 +10,19 @@ internal interface ICaller
     ulong NameHash { get; }
 
     /// <summary>Whether the user may run the command with these arguments.</summary>
-    bool May(Command command, CommandArgs args);
+    bool CanRun(Command command, CommandArgs args);
 
     /// <summary>Whether the user may run the command and read every key.</summary>
-    bool MayReadAnyKey(Command command, CommandArgs args);
+    bool CanReadAnyKey(Command command, CommandArgs args);
 
     /// <summary>
     /// Checks a command called by a script. Returns null if it is allowed, or else the error for the script.
     /// </summary>
-    string? WhyNot(Command command, CommandArgs args, IRefusalWitness? witness);
+    string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? witness);
 }
 
 /// <summary>The client-side view of a request's ACL errors, available only on the client's own node.</summary>
-internal interface IRefusalWitness
+internal interface IAclErrorObserver
 {
     /// <summary>
     /// Restores the rule as the client typed it in an error that quotes an ACL rule. The log has only the password's

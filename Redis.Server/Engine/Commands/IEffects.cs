@@ -14,23 +14,23 @@ internal interface IEffects
     void Run(Command command, CommandArgs args);
 
     /// <summary>SPOP has removed this member.</summary>
-    void Picked(PackedElement member);
+    void OnMemberPopped(PackedElement member);
 
     /// <summary>An entry was delivered to a consumer, for the first time or again.</summary>
-    void Delivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
+    void OnDelivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
 
     /// <summary>A consumer has released a pending entry.</summary>
-    void GivenBack(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer, long deliveries);
+    void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer, long deliveries);
 
     /// <summary>A stream entry was deleted that may not have been the oldest.</summary>
-    void Removed(StreamId id);
+    void OnStreamEntryDeleted(StreamId id);
 
     /// <summary>A deleted stream entry was removed from the pending list.</summary>
-    void Dropped(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
+    void OnPendingEntryDropped(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
 
     /// <summary>The last delivered id of the consumer group has advanced.</summary>
-    void HasRead(ReadOnlySpan<byte> key, StreamGroup group);
+    void OnGroupAdvanced(ReadOnlySpan<byte> key, StreamGroup group);
 
     /// <summary>A consumer was created implicitly, by the first command that named it.</summary>
-    void Appeared(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer);
+    void OnConsumerCreated(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer);
 }

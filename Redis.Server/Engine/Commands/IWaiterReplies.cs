@@ -14,7 +14,7 @@ internal interface IWaiterReplies
     RespWriter Begin(EntryPosition waiter);
 
     /// <summary>Called before the error reply when a waiter is rejected instead of being served.</summary>
-    void Refused(BlockedClient waiter)
+    void OnRefused(BlockedClient waiter)
     {
     }
 
@@ -22,7 +22,7 @@ internal interface IWaiterReplies
     /// The waiter was removed without a reply because its node was presumed dead. If that is this node, it can propose
     /// the command again.
     /// </summary>
-    void Interrupted(BlockedClient waiter)
+    void OnInterrupted(BlockedClient waiter)
     {
     }
 
@@ -30,17 +30,17 @@ internal interface IWaiterReplies
     /// A snapshot replaced the state. A client whose waiter is missing from the snapshot was served in the meantime,
     /// and its reply is lost.
     /// </summary>
-    void StateReplaced()
+    void OnStateReplaced()
     {
     }
 
     /// <summary>The waiters are suspended until their nodes confirm them.</summary>
-    void Suspended()
+    void OnSuspended()
     {
     }
 
     /// <summary>The command ran again but found nothing. It stays blocked, and no reply is sent.</summary>
-    void GoOnWaiting()
+    void OnStillBlocked()
     {
     }
 

@@ -129,14 +129,14 @@ internal static class Keys
     /// <summary>
     /// One key after <paramref name="word"/>, which is searched for from <paramref name="startFrom"/>.
     /// </summary>
-    public static KeySpec Behind(string word, int startFrom, KeyFlags flags) =>
+    public static KeySpec AfterKeyword(string word, int startFrom, KeyFlags flags) =>
         new(flags, BeginSearch.Keyword, FindKeys.Range) { Word = word, StartFrom = startFrom };
 
     /// <summary>
     /// The keys after <paramref name="word"/> up to <paramref name="last"/>, limited to the first
     /// 1/<paramref name="limit"/> of the remaining arguments (XREAD, MIGRATE).
     /// </summary>
-    public static KeySpec BehindRange(string word, int startFrom, int last, KeyFlags flags, int limit = 0) =>
+    public static KeySpec RangeAfterKeyword(string word, int startFrom, int last, KeyFlags flags, int limit = 0) =>
         new(flags, BeginSearch.Keyword, FindKeys.Range)
         {
             Word = word,

@@ -19,7 +19,7 @@ internal static class TimeoutArgument
             return false;
         }
 
-        long milliseconds = seconds.CeilingOfThousandths();
+        long milliseconds = seconds.ToMillisecondsCeiling();
         if (seconds.Sign > 0 && (milliseconds < 0 || milliseconds > long.MaxValue - context.Now)
             && context.Version >= GroupVersion.Timeouts)
         {

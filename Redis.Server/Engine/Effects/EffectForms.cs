@@ -39,7 +39,7 @@ internal enum EffectForm
     Picks,
 
     /// <summary>HDEL of the deleted fields, and the expiries of the others.</summary>
-    FieldTimes,
+    FieldExpiries,
 
     /// <summary>HSET of the fields that were set, or HDEL.</summary>
     FieldValues,
@@ -104,13 +104,13 @@ internal static class EffectForms
         ["pexpireat"] = EffectForm.Expiry,
         ["hincrbyfloat"] = EffectForm.Field,
         ["spop"] = EffectForm.Picks,
-        ["hexpire"] = EffectForm.FieldTimes,
-        ["hpexpire"] = EffectForm.FieldTimes,
-        ["hexpireat"] = EffectForm.FieldTimes,
-        ["hpexpireat"] = EffectForm.FieldTimes,
+        ["hexpire"] = EffectForm.FieldExpiries,
+        ["hpexpire"] = EffectForm.FieldExpiries,
+        ["hexpireat"] = EffectForm.FieldExpiries,
+        ["hpexpireat"] = EffectForm.FieldExpiries,
         ["hpersist"] = EffectForm.None,
-        ["hgetdel"] = EffectForm.FieldTimes,
-        ["hgetex"] = EffectForm.FieldTimes,
+        ["hgetdel"] = EffectForm.FieldExpiries,
+        ["hgetex"] = EffectForm.FieldExpiries,
         ["hsetex"] = EffectForm.FieldValues,
         ["restore"] = EffectForm.Restored,
         ["restore-asking"] = EffectForm.Restored,
@@ -155,7 +155,7 @@ internal static class EffectForms
         ["geosearchstore"] = EffectForm.Stored,
         ["georadius"] = EffectForm.Stored,
         ["georadiusbymember"] = EffectForm.Stored,
-        ["hpersist"] = EffectForm.FieldTimes,
+        ["hpersist"] = EffectForm.FieldExpiries,
     }.ToFrozenDictionary();
 
     public static EffectForm Of(Command command, int groupVersion) =>

@@ -70,13 +70,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// <summary>Asks replicas to acknowledge their offset, which also serves as a keepalive.</summary>
     public void RequestAcknowledgement() => Begin(3, "REPLCONF"u8).With("GETACK"u8).With("*"u8);
 
-    public void Picked(PackedElement member)
+    public void OnMemberPopped(PackedElement member)
     {
         PickedMembers.BulkString(member);
         _pickedCount++;
     }
 
-    public void Delivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
+    public void OnDelivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
         if (group.TryFindPending(id, out PendingEntry pending))
         {
@@ -87,7 +87,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// <summary>
     /// Redis 7.0 has no XNACK, so there the consumer keeps the entry with delivery time 0, and anyone can claim it.
     /// </summary>
-    public void GivenBack(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
+    public void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveries)
     {
         Claimed(key, group, id, consumer, deliveryTime: 0, deliveries);
@@ -98,33 +98,33 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         StreamStateCommands.WriteReleased(Commands, key, group, [id], isLast: true);
     }
 
-    public void Removed(StreamId id)
+    public void OnStreamEntryDeleted(StreamId id)
     {
         RemovedIds.StreamId(id);
         _removedCount++;
     }
 
-    public void Dropped(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
+    public void OnPendingEntryDropped(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
         Begin(4, "XACK"u8).With(key).With(group.Name).With(id);
     }
 
-    public void HasRead(ReadOnlySpan<byte> key, StreamGroup group)
+    public void OnGroupAdvanced(ReadOnlySpan<byte> key, StreamGroup group)
     {
         Begin(7, "XGROUP"u8).With("SETID"u8).With(key).With(group.Name).With(group.LastDeliveredId)
             .With("ENTRIESREAD"u8).With(group.EntriesRead);
     }
 
-    public void Appeared(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer) =>
+    public void OnConsumerCreated(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer) =>
         Begin(5, "XGROUP"u8).With("CREATECONSUMER"u8).With(key).With(group.Name).With(consumer);
 
-    public void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
+    public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         if (_context.IsApplying)
             Begin(3, "HDEL"u8, database).With(key).With(field);
     }
 
-    public void Modified(ReadOnlySpan<byte> key)
+    public void OnModified(ReadOnlySpan<byte> key)
     {
         if (_changes++ == 0)
         {
@@ -136,9 +136,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
     }
 
-    public void Flushed() => _changes++;
+    public void OnFlushed() => _changes++;
 
-    public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         bool isExpired = kind == EventClass.Expired;
         if (isExpired || name.SequenceEqual("hexpired"u8))
@@ -155,7 +155,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.Bits when !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _):
                 RecordString(args[2]);
                 break;
-            case EffectForm.Scores when SortedSetAlgebraQuery.Counts(args):
+            case EffectForm.Scores when SortedSetAlgebraQuery.UsesAggregateCount(args):
                 RecordValue(_context.Keyspace.Number, args[1]);
                 break;
             case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.Bits or EffectForm.Scores:
@@ -181,7 +181,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.Picks:
                 RecordPicked(args[1]);
                 break;
-            case EffectForm.FieldTimes:
+            case EffectForm.FieldExpiries:
                 RecordFields(args, hasValues: false);
                 break;
             case EffectForm.FieldValues:
@@ -280,8 +280,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         Select(_context.Keyspace.Number);
         _count++;
-        FieldTimesCommand.Begin(Commands, key, fields: 1);
-        FieldTimesCommand.Add(Commands, field, time);
+        FieldExpiryCommand.Begin(Commands, key, fields: 1);
+        FieldExpiryCommand.Add(Commands, field, time);
     }
 
     private void RecordPicked(ReadOnlySpan<byte> key)
@@ -360,11 +360,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
         Delete(key, database);
         Begin(2 + (hash.CountAt(_context.Horizon) * 2), "HSET"u8, database).With(key);
-        for (HashCursor at = hash.Walk(_context.Horizon); at.MoveNext();)
+        for (HashCursor at = hash.EnumerateFields(_context.Horizon); at.MoveNext();)
             With(at.Field).With(at.Value);
 
         if (_context.Version >= GroupVersion.FieldTimesOfReplicas)
-            _count += FieldTimesCommand.Write(Commands, key, hash.Expiry);
+            _count += FieldExpiryCommand.Write(Commands, key, hash.Expiry);
 
         if (expiry > 0)
             Begin(3, "PEXPIREAT"u8, database).With(key).With(expiry);
@@ -425,7 +425,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (stream.Producers?.All is { Count: > 0 } sent && sent.IdAt(sent.Last) == stream.LastId
             && BeginProducers(args[1], ids: 1))
         {
-            StreamProducers.Sent last = sent.ValueAt(sent.Last);
+            StreamProducers.IdempotencyRecord last = sent.ValueAt(sent.Last);
             StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
         }
 

@@ -20,7 +20,7 @@ internal sealed class EffectStream(CommandContext context)
             if (Recorder is null)
             {
                 context.Effects = Recorder = new EffectRecorder(context, this);
-                context.Databases.Observe(Recorder);
+                context.Databases.AddObserver(Recorder);
             }
         }
         remove
@@ -28,7 +28,7 @@ internal sealed class EffectStream(CommandContext context)
             _subscribers -= value;
             if (_subscribers is null && Recorder is not null)
             {
-                context.Databases.Ignore(Recorder);
+                context.Databases.RemoveObserver(Recorder);
                 context.Effects = Recorder = null;
             }
         }

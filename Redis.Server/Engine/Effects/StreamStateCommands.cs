@@ -25,7 +25,7 @@ internal static class StreamStateCommands
     {
         Begin(commands, ProducersScript, key, 2 + (3 * ids));
         commands.BulkInteger(producers.Duration);
-        commands.BulkInteger(producers.Most);
+        commands.BulkInteger(producers.MaxSize);
     }
 
     /// <summary>Adds a producer's idempotency id for an entry.</summary>
@@ -60,18 +60,18 @@ internal static class StreamStateCommands
 
         foreach (StreamGroup group in stream.Groups)
         {
-            int left = group.GivenBackCount;
-            foreach (StreamId[] ids in group.GivenBack().Chunk(IdsPerCommand))
+            int left = group.ReleasedCount;
+            foreach (StreamId[] ids in group.GetReleased().Chunk(IdsPerCommand))
                 WriteReleased(commands, key, group, ids, isLast: (left -= ids.Length) == 0);
         }
     }
 
     private static void WriteProducers(RespWriter commands, ReadOnlySpan<byte> key, StreamProducers producers)
     {
-        IdTable<StreamProducers.Sent> all = producers.All;
+        IdTable<StreamProducers.IdempotencyRecord> all = producers.All;
         BeginProducers(commands, key, producers, Math.Min(all.Count, IdsPerCommand));
         int written = 0;
-        for (IdPlace at = all.First; !all.IsNone(at); at = all.Next(at), written++)
+        for (IdPosition at = all.First; !all.IsNone(at); at = all.Next(at), written++)
         {
             if (written > 0 && written % IdsPerCommand == 0)
                 BeginProducers(commands, key, producers, Math.Min(all.Count - written, IdsPerCommand));

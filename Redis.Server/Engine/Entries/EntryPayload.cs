@@ -21,7 +21,7 @@ internal static class EntryPayload
     /// <summary>New values of the replicated options that affect data (<c>SharedOptions</c>).</summary>
     public const byte Options = 16;
 
-    /// <summary>Wraps a payload with its caller's ACL rules (<see cref="OnBehalfPayload"/>).</summary>
+    /// <summary>Wraps a payload with its caller's ACL rules (<see cref="CallerPayload"/>).</summary>
     public const byte OnBehalf = 17;
 
     /// <summary>Wraps a payload with the resource limits of its scripts (<see cref="LimitsPayload"/>).</summary>
@@ -58,13 +58,13 @@ internal static class EntryPayload
     /// <summary>Wraps the payload of a client that sent ASKING (<see cref="AskingPayload"/>).</summary>
     public const byte Asking = 25;
 
-    /// <summary>Wraps a payload with its proposal id (<c>NamedPayload</c>).</summary>
-    public const byte Named = 26;
+    /// <summary>Wraps a payload with its proposal id (<c>ProposalIdPayload</c>).</summary>
+    public const byte ProposalId = 26;
 
     /// <summary>
-    /// Removes the blocked clients of a node that has left or restarted (<see cref="RunOverPayload"/>).
+    /// Removes the blocked clients of a node that has left or restarted (<see cref="SessionEndedPayload"/>).
     /// </summary>
-    public const byte RunOver = 27;
+    public const byte SessionEnded = 27;
 
     /// <summary>
     /// A blocking command that is proposed again after an interruption (<see cref="ResumedPayload"/>).

@@ -2,7 +2,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Parses the optional headers that wrap a request in a log entry. The fields are listed from the outermost header to
-/// the innermost. The proposal id (<c>NamedPayload</c>) precedes all of them and must already be stripped.
+/// the innermost. The proposal id (<c>ProposalIdPayload</c>) precedes all of them and must already be stripped.
 /// </summary>
 internal readonly ref struct Envelope
 {
@@ -18,7 +18,7 @@ internal readonly ref struct Envelope
     public readonly long ResumedDeadline;
 
     /// <summary>The original fingerprint of a resumed command that has an idempotency token, if known.</summary>
-    public readonly ulong? ResumedSum;
+    public readonly ulong? ResumedFingerprint;
 
     public readonly int Database;
 
@@ -34,7 +34,7 @@ internal readonly ref struct Envelope
     public readonly ReadOnlySpan<byte> Caller;
 
     /// <summary>The RESP version of the stored reply to a request with a token; 0 if unspecified.</summary>
-    public readonly int AnswerVersion;
+    public readonly int ReplyVersion;
 
     /// <summary>The idempotency token of a transaction; empty if it has none.</summary>
     public readonly ReadOnlySpan<byte> Token;
@@ -46,12 +46,12 @@ internal readonly ref struct Envelope
     {
         Watched = WatchedPayload.Take(ref payload);
         HasUser = UserPayload.Take(ref payload, out User);
-        ResumedDeadline = ResumedPayload.Take(ref payload, out ResumedSum);
+        ResumedDeadline = ResumedPayload.Take(ref payload, out ResumedFingerprint);
         Database = DatabasePayload.Take(ref payload);
         IsAsking = AskingPayload.Take(ref payload);
         Limits = LimitsPayload.Take(ref payload);
-        HasCaller = OnBehalfPayload.Take(ref payload, out Caller);
-        AnswerVersion = OncePayload.Take(ref payload, out Token);
+        HasCaller = CallerPayload.Take(ref payload, out Caller);
+        ReplyVersion = OncePayload.Take(ref payload, out Token);
         Request = payload;
     }
 
@@ -71,6 +71,6 @@ internal readonly ref struct Envelope
     /// <summary>
     /// Converts a span within <paramref name="payload"/> to a memory slice that can be stored, without copying.
     /// </summary>
-    public static ReadOnlyMemory<byte> Keep(ReadOnlySpan<byte> part, ReadOnlyMemory<byte> payload) =>
+    public static ReadOnlyMemory<byte> AsMemory(ReadOnlySpan<byte> part, ReadOnlyMemory<byte> payload) =>
         payload.Span.Overlaps(part, out int start) ? payload.Slice(start, part.Length) : default;
 }

@@ -22,10 +22,10 @@ internal sealed class PayloadCommands(CommandTable table)
     /// <inheritdoc cref="FirstSlot(ReadOnlySpan{byte})"/>
     public int? FirstSlot(Command command, CommandArgs args)
     {
-        if (OnceCommand.Carries(command, args))
+        if (OnceCommand.WrapsCommand(command, args))
         {
-            args = OnceCommand.Proper(command, args);
-            command = table.Named(args) ?? command;
+            args = OnceCommand.Unwrap(command, args);
+            command = table.Lookup(args) ?? command;
         }
 
         _keys.Clear();
@@ -38,7 +38,7 @@ internal sealed class PayloadCommands(CommandTable table)
     public int DatabaseAfter(ReadOnlySpan<byte> payload, ReadOnlySpan<byte> answer, int before)
     {
         if (new Envelope(payload).Request[0] != EntryPayload.Transaction
-            || ReplyLength.OfArrayHead(answer) is not (int line, _))
+            || ReplyLength.ParseArrayHeader(answer) is not (int line, _))
         {
             return before;
         }
@@ -120,11 +120,11 @@ internal sealed class PayloadCommands(CommandTable table)
             return false;
 
         args = _parser.Args(frames[..length]);
-        command = table.Named(args);
-        if (isInside && OnceCommand.Carries(command, args))
+        command = table.Lookup(args);
+        if (isInside && OnceCommand.WrapsCommand(command, args))
         {
-            args = OnceCommand.Proper(command, args);
-            command = table.Named(args);
+            args = OnceCommand.Unwrap(command, args);
+            command = table.Lookup(args);
         }
 
         frames = frames[length..];

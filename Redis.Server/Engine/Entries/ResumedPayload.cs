@@ -25,7 +25,7 @@ internal static class ResumedPayload
         }
 
         payload = DatabasePayload.Wrap(waiter.Database, payload);
-        if (waiter.Once is { Sum: var sum } && groupVersion >= GroupVersion.StrictTokens)
+        if (waiter.Once is { Fingerprint: var sum } && groupVersion >= GroupVersion.StrictTokens)
         {
             byte[] withSum = new byte[HeaderSize + sizeof(long) + payload.Length];
             new PayloadWriter(withSum).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline).Put((long)sum)

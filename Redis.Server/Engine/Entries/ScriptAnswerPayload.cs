@@ -12,7 +12,7 @@ internal static class ScriptAnswerPayload
     private const int HeaderSize = 14;
 
     private static ReadOnlySpan<ScriptVerdict> Verdicts =>
-        [ScriptVerdict.Killed, ScriptVerdict.GoOn, ScriptVerdict.OutOfMemory];
+        [ScriptVerdict.Killed, ScriptVerdict.Continue, ScriptVerdict.OutOfMemory];
 
     public static byte[] Build(long entry, int number, ScriptVerdict verdict, ReadOnlySpan<byte> reply)
     {

@@ -7,30 +7,30 @@ namespace Redis.Server.Engine;
 internal enum SourceStep : byte
 {
     /// <summary>A full sync begins, replacing any unfinished one.</summary>
-    CopyBegins = 1,
+    FullSyncStarted = 1,
 
     /// <summary>The next chunk of the RDB file.</summary>
-    CopyPiece = 2,
+    FullSyncChunk = 2,
 
     /// <summary>The RDB file is complete. The data is the replication id of the command stream that follows.</summary>
-    CopyEnds = 3,
+    FullSyncCompleted = 3,
 
     /// <summary>Commands from the replication stream. A transaction is never split across entries.</summary>
     Commands = 4,
 
     /// <summary>The source continues under a new replication id.</summary>
-    Renamed = 5,
+    ReplicationIdChanged = 5,
 
     /// <summary>Replication has stopped. The data is the reason.</summary>
     Refused = 6,
 
     /// <summary>The connection was lost before the full sync completed.</summary>
-    CopyBreaksOff = 7,
+    FullSyncAborted = 7,
 
     /// <summary>
     /// The source itself replicates from this cluster. The cluster breaks the loop by becoming a master again.
     /// </summary>
-    LeadsBack = 8,
+    LoopDetected = 8,
 }
 
 /// <summary>
@@ -50,7 +50,7 @@ internal static class SourcePayload
 
     public static SourceStep StepOf(ReadOnlySpan<byte> payload) => (SourceStep)payload[1];
 
-    public static (long Source, long Offset) PlaceOf(ReadOnlySpan<byte> payload)
+    public static (long Source, long Offset) PositionOf(ReadOnlySpan<byte> payload)
     {
         PayloadReader reader = new(payload, 2);
         return (reader.Long(), reader.Long());

@@ -1,7 +1,7 @@
 namespace Redis.Server.Engine;
 
 /// <summary>The user who sent a request, and the ACL revision against which the receiving node checked it.</summary>
-/// <param name="revision">See <see cref="SharedUsers.Revision"/>.</param>
+/// <param name="revision">See <see cref="ReplicatedUsers.Revision"/>.</param>
 /// <param name="isShared">Whether the user was a replicated user at that revision.</param>
 /// <param name="name">The user name.</param>
 internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlySpan<byte> name)
@@ -13,7 +13,7 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
     public ReadOnlySpan<byte> Name { get; } = name;
 
     /// <summary>
-    /// When the connection was admitted without a password (<see cref="SharedUsers.LocksOut"/>); 0 if not applicable.
+    /// When the connection was admitted without a password (<see cref="ReplicatedUsers.LocksOut"/>); 0 if not applicable.
     /// </summary>
     public long AdmittedAt { get; init; }
 }

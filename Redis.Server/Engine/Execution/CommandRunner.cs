@@ -20,7 +20,7 @@ internal sealed class CommandRunner(
 
     private readonly Channels _channels = context.Channels;
     private readonly Invalidations _invalidations = context.Invalidations;
-    private readonly OnceRuns _once = context.Once;
+    private readonly OnceExecutor _once = context.Once;
     private TrackingSession? _scriptReader;
     private Action<Command, CommandArgs>? _scriptReads;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -47,7 +47,7 @@ internal sealed class CommandRunner(
     /// <summary>
     /// Whether the prepared payload calls a function that may write, by the libraries as they are now.
     /// </summary>
-    public bool IsWritingFunction => _command is ScriptCommand { IsReadByState: true } call
+    public bool IsWritingFunction => _command is ScriptCommand { IsReadStateDependent: true } call
         && !call.IsRead(context.Scripts, ArgsIn(_payload.Span));
 
     /// <summary>Decodes the next payload to be run. Returns true if running it is quick.</summary>
@@ -62,7 +62,7 @@ internal sealed class CommandRunner(
         {
             return Decode(payload, command, ranges);
         }
-        catch (Exception exception) when (SharedDefect.Is(exception))
+        catch (Exception exception) when (DeterministicFault.Is(exception))
         {
             ReplyDefect(exception, replyAt); // the entry would otherwise stop every node, and again at each start
             return Decode(EntryPayload.TickBytes, null, default);
@@ -110,10 +110,10 @@ internal sealed class CommandRunner(
                 Parse(bytes);
                 CommandArgs args = _parser.Args(bytes);
                 _command = Resolve(args);
-                _hasToken = OnceCommand.Carries(_command, args);
+                _hasToken = OnceCommand.WrapsCommand(_command, args);
                 if (_hasToken)
                 {
-                    args = OnceCommand.Proper(_command, args);
+                    args = OnceCommand.Unwrap(_command, args);
                     _command = Resolve(args);
                 }
 
@@ -130,7 +130,7 @@ internal sealed class CommandRunner(
     {
         Envelope envelope = new(payload.Span);
         context.Waiting.ResumedDeadline = envelope.ResumedDeadline;
-        _resumedSum = envelope.ResumedSum;
+        _resumedSum = envelope.ResumedFingerprint;
         database = envelope.Database;
         if (database < 0)
         {
@@ -157,17 +157,17 @@ internal sealed class CommandRunner(
         if (envelope.HasUser)
             _rights.Prepare(envelope.User);
 
-        _watched = Envelope.Keep(envelope.Watched, payload);
+        _watched = Envelope.AsMemory(envelope.Watched, payload);
 
-        if (envelope.AnswerVersion > 0 && context.Version < GroupVersion.Once)
+        if (envelope.ReplyVersion > 0 && context.Version < GroupVersion.Once)
         {
-            context.Reply.Error(Errors.NotKnownToAll(OnceCommand.Row.Name)); // a no-op, as above
+            context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // a no-op, as above
             return EntryPayload.TickBytes;
         }
 
-        _answerVersion = envelope.AnswerVersion;
-        _token = Envelope.Keep(envelope.Token, payload);
-        return Envelope.Keep(envelope.Request, payload);
+        _answerVersion = envelope.ReplyVersion;
+        _token = Envelope.AsMemory(envelope.Token, payload);
+        return Envelope.AsMemory(envelope.Request, payload);
     }
 
     /// <summary>
@@ -212,12 +212,12 @@ internal sealed class CommandRunner(
         context.BeginRead(at, clusterTime);
         databases.Clock = now;
         databases.LeaderClock = isByClusterTime ? 0 : now;
-        databases.MetDueKey = false;
-        context.HasFindings = false;
+        databases.SawExpiredKey = false;
+        context.NeedsWriteBack = false;
         context.Watches = client?.Watches;
         _channels.Notifications?.BeginRead();
         Run(client);
-        bool isRunAgain = context.IsRunAgain;
+        bool isRunAgain = context.WillRunAgain;
         databases.LeaderClock = 0;
         databases.Clock = 0;
         _channels.Notifications?.EndRead(isRunAgain);
@@ -231,9 +231,9 @@ internal sealed class CommandRunner(
         context.Select(database);
         context.BeginRead(at, clusterTime);
         context.Caller = null;
-        context.Scripts.Watch.IsOff = true; // its frame would be overwritten by other local commands
+        context.Scripts.Monitor.IsDisabled = true; // its frame would be overwritten by other local commands
         command.Handler!(context, args);
-        context.Scripts.Watch.IsOff = false;
+        context.Scripts.Monitor.IsDisabled = false;
         context.Databases.EndEntry();
         context.Select(before);
     }
@@ -256,7 +256,7 @@ internal sealed class CommandRunner(
 
     private void Run(EngineClient? client)
     {
-        context.Databases.LeavesAccessTimes = client is { LeavesAccessTimes: true };
+        context.Databases.IsNoTouch = client is { LeavesAccessTimes: true };
         Invalidations? invalidations = _invalidations.IsActive ? _invalidations : null;
         if (invalidations is not null)
             invalidations.Running = client?.Subscriber;
@@ -265,7 +265,7 @@ internal sealed class CommandRunner(
         if (invalidations is not null)
         {
             invalidations.Running = null;
-            if (!context.IsRunAgain)
+            if (!context.WillRunAgain)
                 client?.Tracking?.IsCachingGiven = false;
         }
     }
@@ -276,7 +276,7 @@ internal sealed class CommandRunner(
         try
         {
             ReadOnlySpan<byte> payload = _payload.Span;
-            context.Witness = client?.DenialWitness;
+            context.DenialObserver = client?.DenialWitness;
             context.Slots?.Forget();
             switch (payload[0])
             {
@@ -304,9 +304,9 @@ internal sealed class CommandRunner(
                         context.Waiting.Unblock(waiter, reason);
 
                     break;
-                case EntryPayload.RunOver:
-                    (int node, long except) = RunOverPayload.Read(payload);
-                    context.Waiting.EndRuns(node, except, context.Slots is { } guard ? guard.RefusalOf : null);
+                case EntryPayload.SessionEnded:
+                    (int node, long except) = SessionEndedPayload.Read(payload);
+                    context.Waiting.EndSessions(node, except, context.Slots is { } guard ? guard.RefusalOf : null);
                     break;
                 case EntryPayload.ScriptAnswer:
                     break; // the script has consumed it already, when it was committed
@@ -317,7 +317,7 @@ internal sealed class CommandRunner(
                     break;
                 case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
                     if (context.Version < GroupVersion.OrderedRights)
-                        context.Users.BeginCounting(); // earlier releases have no revision of the users
+                        context.Users.ResetRevision(); // earlier releases have no revision of the users
 
                     context.Version = Math.Max(context.Version, payload[1]);
                     context.VersionRaised?.Invoke();
@@ -329,7 +329,7 @@ internal sealed class CommandRunner(
                     throw new InvalidDataException($"An entry of unknown kind {payload[0]}: a newer version wrote it.");
             }
         }
-        catch (Exception exception) when (SharedDefect.Is(exception))
+        catch (Exception exception) when (DeterministicFault.Is(exception))
         {
             ReplyDefect(exception, replyAt);
         }
@@ -352,7 +352,7 @@ internal sealed class CommandRunner(
     private void RunOnce(ReadOnlySpan<byte> payload, EngineClient? client)
     {
         OnceRequest request = OnceRequestOf(payload);
-        if (_once.IsSettled(request, out ReadOnlySpan<byte> repeated))
+        if (_once.TryReplyToDuplicate(request, out ReadOnlySpan<byte> repeated))
         {
             client?.Database = _commands.DatabaseAfter(payload, repeated, context.Keyspace.Number);
             if (context.Slots is { } slots && _commands.Any(payload, static command => command.IsForAllGroups))
@@ -370,7 +370,7 @@ internal sealed class CommandRunner(
         else if (context.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
             command => command.DeniesOom(context.Version) && command is not ScriptCommand))
         {
-            context.Reply.Error(MemoryRefusal.Of(context.Databases).AsSpan()[1..^2]);
+            context.Reply.Error(OutOfMemoryReply.Of(context.Databases).AsSpan()[1..^2]);
         }
         else if (IsAdmitted(payload))
         {
@@ -379,7 +379,7 @@ internal sealed class CommandRunner(
             {
                 RunRequest(payload, client);
             }
-            catch (Exception exception) when (SharedDefect.Is(exception))
+            catch (Exception exception) when (DeterministicFault.Is(exception))
             {
                 ReplyDefect(exception, replyAt: 0);
             }
@@ -396,16 +396,16 @@ internal sealed class CommandRunner(
             CommandArgs inside = ArgsIn(payload);
             int slot = _command.OnlyKeyAt > 0 ? KeySlot.Of(inside[_command.OnlyKeyAt])
                 : _commands.FirstSlot(_command, inside) ?? -1;
-            OnceSum sum = OnceCommand.SumOf(context, _command, inside);
-            sum = _resumedSum is { } original ? new OnceSum(original, original) : sum;
+            RequestFingerprint sum = OnceCommand.FingerprintOf(context, _command, inside);
+            sum = _resumedSum is { } original ? new RequestFingerprint(original, original) : sum;
             ReadOnlySpan<byte> token = _parser.Args(payload)[1];
             return new OnceRequest(token, Prefetcher.HashOf(token, context.Entry), sum, slot, version);
         }
 
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
-        bool asksForRights = _commands.Any(payload, static command => command.AsksForRights);
+        bool asksForRights = _commands.Any(payload, static command => command.NeedsCallerRights);
         return new OnceRequest(_token.Span, SipHash.Hash(_token.Span),
-            OnceCommand.SumOf(context, frames, asksForRights), _commands.FirstSlot(payload) ?? -1, version);
+            OnceCommand.FingerprintOf(context, frames, asksForRights), _commands.FirstSlot(payload) ?? -1, version);
     }
 
     /// <summary>The arguments of a single command, without its token.</summary>
@@ -436,7 +436,7 @@ internal sealed class CommandRunner(
 
     /// <summary>Tracks the keys that a script reads, for its client's cache.</summary>
     private void Remember(Command command, CommandArgs args) =>
-        _invalidations.Remember(_scriptReader!, command, args);
+        _invalidations.TrackRead(_scriptReader!, command, args);
 
     /// <summary>
     /// Reports an exception that has ended a command in the same way on every node, so that the cluster can continue.
@@ -458,7 +458,7 @@ internal sealed class CommandRunner(
 
         int errors = context.Reply.ErrorCount;
         if (command.Has(CommandFlags.SkipMonitor) && client is not null)
-            context.CallWitness = meter?.OnScriptStarting(command, args, client);
+            context.CallObserver = meter?.OnScriptStarting(command, args, client);
 
         _scriptReader = command is ScriptCommand ? client?.Tracking : null;
         context.ScriptReads = _scriptReader is null ? null : _scriptReads ??= Remember;
@@ -466,14 +466,14 @@ internal sealed class CommandRunner(
         int replyStart = context.Reply.Length;
         context.Run(command, args);
         client?.Database = context.Keyspace.Number; // SELECT in a transaction may have changed it
-        context.CallWitness = null;
+        context.CallObserver = null;
         context.ScriptReads = null;
-        if (!context.IsRunAgain)
+        if (!context.WillRunAgain)
         {
             meter?.Ran(command, args, started, context.Reply.ErrorCount > errors, client,
                 context.Reply.Length - replyStart);
             if (client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && command is not ScriptCommand)
-                _invalidations.Remember(session, command, args);
+                _invalidations.TrackRead(session, command, args);
         }
     }
 
@@ -530,7 +530,7 @@ internal sealed class CommandRunner(
         if (command is null || command.Since <= context.Version)
             return command;
 
-        context.Reply.Error(Errors.NotKnownToAll(command.FullName));
+        context.Reply.Error(Errors.NotSupportedByAll(command.FullName));
         return null;
     }
 

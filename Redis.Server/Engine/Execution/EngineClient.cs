@@ -21,7 +21,7 @@ internal abstract class EngineClient
     public abstract ISubscriber? Subscriber { get; }
 
     /// <summary>Records denied commands in the ACL log.</summary>
-    public abstract IDenialWitness DenialWitness { get; }
+    public abstract IDenialObserver DenialWitness { get; }
 
     /// <summary>
     /// The original request at a position of the running transaction, if the log holds a placeholder for it because it
@@ -45,5 +45,5 @@ internal interface ICommandMeter
     void Ran(Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
 
     /// <summary>Shows a script before its calls, and returns the observer of those; null without monitors.</summary>
-    ICallWitness? OnScriptStarting(Command command, CommandArgs args, EngineClient client);
+    IScriptCallObserver? OnScriptStarting(Command command, CommandArgs args, EngineClient client);
 }

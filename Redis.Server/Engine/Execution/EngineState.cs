@@ -9,7 +9,7 @@ internal static class EngineState
     /// <param name="users">The replicated users; null for an empty set.</param>
     /// <param name="extend">Adds entry kinds, snapshot parts and hooks.</param>
     public static CommandContext Create(
-        CommandTable? table = null, SharedUsers? users = null, Action<CommandContext>? extend = null)
+        CommandTable? table = null, ReplicatedUsers? users = null, Action<CommandContext>? extend = null)
     {
         CommandContext context = new()
         {
@@ -23,7 +23,7 @@ internal static class EngineState
         context.SnapshotParts =
         [
             new BlockedClientsPart(context.Databases.Blocked), context.Scripts.Cache, context.Scripts.Libraries,
-            new DataOptionsPart(context), new GroupVersionPart(context), new OnceAnswersPart(context.Databases),
+            new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
             context.ReplicatedWatches,
         ];
         extend?.Invoke(context);

@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class KeyPrefetcher(CommandContext context)
 {
-    private const int Most = Prefetch.MostKeys;
+    private const int Most = Prefetch.MaxKeys;
 
     private readonly uint[] _keys = new uint[Most];
     private readonly ulong[] _tokens = new ulong[Most];
@@ -22,7 +22,7 @@ internal sealed class KeyPrefetcher(CommandContext context)
     public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry) =>
         _tokensOfEntries[entry.Index % Most] is var known && known.Entry == entry ? known.Hash : SipHash.Hash(token);
 
-    /// <summary>Adds a payload; at most <see cref="Prefetch.MostKeys"/> before each <see cref="Fetch"/>.</summary>
+    /// <summary>Adds a payload; at most <see cref="Prefetch.MaxKeys"/> before each <see cref="Fetch"/>.</summary>
     public void Note(ReadOnlySpan<byte> payload, EntryPosition entry)
     {
         UserPayload.Take(ref payload, out _);
@@ -44,7 +44,7 @@ internal sealed class KeyPrefetcher(CommandContext context)
     public void Fetch()
     {
         foreach (ulong token in _tokens.AsSpan(0, _tokenCount))
-            context.Databases.Answers.Prefetch(token);
+            context.Databases.StoredReplies.Prefetch(token);
 
         _keyspace?.PrefetchKeys(_keys.AsSpan(0, _keyCount));
         (_keyspace, _keyCount, _tokenCount) = (null, 0, 0);

@@ -39,7 +39,7 @@ internal sealed class OrderedRights(CommandContext context)
     /// </summary>
     /// <param name="request">A command or a transaction.</param>
     /// <param name="witness">The client, if it is connected to this node.</param>
-    public bool Allows(ReadOnlySpan<byte> request, IDenialWitness? witness)
+    public bool Allows(ReadOnlySpan<byte> request, IDenialObserver? witness)
     {
         bool isTransaction = request[0] == EntryPayload.Transaction;
         ReadOnlySpan<byte> frames = isTransaction ? request[TransactionPayload.Read(request).FramesAt..] : request;
@@ -60,20 +60,20 @@ internal sealed class OrderedRights(CommandContext context)
         return refusal is null;
     }
 
-    private string? RefusalOf(CommandArgs args, bool isTransaction, IDenialWitness? witness)
+    private string? RefusalOf(CommandArgs args, bool isTransaction, IDenialObserver? witness)
     {
-        if (context.Table.Named(args) is not { } command || RefusalCommand.Rows.Contains(command))
+        if (context.Table.Lookup(args) is not { } command || RefusalCommand.Rows.Contains(command))
             return null;
 
         Command called = command.Form?.Of ?? command;
         AclDenial denial = _rights!.Check(called, args, context.Version);
         if (!denial.IsDenied)
         {
-            return OnceCommand.Carries(command, args)
-                ? RefusalOf(OnceCommand.Proper(command, args), isTransaction, witness) : null;
+            return OnceCommand.WrapsCommand(command, args)
+                ? RefusalOf(OnceCommand.Unwrap(command, args), isTransaction, witness) : null;
         }
 
-        witness?.Denied(
+        witness?.OnDenied(
             denial.Reason, isTransaction ? AclContext.Multi : AclContext.TopLevel, denial.Object(called, args));
         return denial.Reply(_user!, called);
     }

@@ -22,7 +22,7 @@ internal static class DatabaseCommands
     /// <summary>Selects the database for the remaining commands of a transaction or script.</summary>
     public static void Select(CommandContext context, CommandArgs args)
     {
-        if (!TryFind(context, args[1], out int database, before: Errors.NoSuchDatabase))
+        if (!TryParseDatabase(context, args[1], out int database, legacyError: Errors.NoSuchDatabase))
             return;
         context.Select(database);
         context.Reply.Ok();
@@ -54,7 +54,7 @@ internal static class DatabaseCommands
         to.Set(target, value.Clone());
         if (expiry >= 0)
             to.SetExpiry(target, expiry);
-        to.Modified(target, EventClass.Generic, "copy_to"u8);
+        to.SignalModified(target, EventClass.Generic, "copy_to"u8);
         to.NotifyReplaced(target, replaced, value.Type);
         context.Reply.Integer(1);
     }
@@ -63,8 +63,8 @@ internal static class DatabaseCommands
     {
         Keyspace from = context.Keyspace;
         ReadOnlySpan<byte> key = args[1];
-        if (!HasSeveral(context, "ERR MOVE is not allowed in cluster mode"u8)
-            || !TryFind(context, args[2], out int database))
+        if (!CheckMultipleDatabases(context, "ERR MOVE is not allowed in cluster mode"u8)
+            || !TryParseDatabase(context, args[2], out int database))
         {
             return;
         }
@@ -88,8 +88,8 @@ internal static class DatabaseCommands
         to.Set(key, value);
         if (expiry >= 0)
             to.SetExpiry(key, expiry);
-        from.Modified(key);
-        to.Modified(key);
+        from.SignalModified(key);
+        to.SignalModified(key);
         from.Notify(EventClass.Generic, "move_from"u8, key);
         to.Notify(EventClass.Generic, "move_to"u8, key);
         context.Reply.Integer(1);
@@ -98,10 +98,10 @@ internal static class DatabaseCommands
     public static void Swap(CommandContext context, CommandArgs args)
     {
         const long min = int.MinValue, max = int.MaxValue;
-        if (!HasSeveral(context, "ERR SWAPDB is not allowed in cluster mode"u8)
+        if (!CheckMultipleDatabases(context, "ERR SWAPDB is not allowed in cluster mode"u8)
             || !context.TryInteger(args[1], min, max, out long first, "ERR invalid first DB index"u8)
             || !context.TryInteger(args[2], min, max, out long second, "ERR invalid second DB index"u8)
-            || !IsThere(context, first) || !IsThere(context, second))
+            || !CheckInRange(context, first) || !CheckInRange(context, second))
         {
             return;
         }
@@ -115,9 +115,9 @@ internal static class DatabaseCommands
     /// <param name="context">The command's context.</param>
     /// <param name="argument">The argument to parse.</param>
     /// <param name="database">The database number.</param>
-    /// <param name="before">The error that earlier releases give for a number that exceeds 32 bits.</param>
-    private static bool TryFind(
-        CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> before = default)
+    /// <param name="legacyError">The error that earlier releases give for a number that exceeds 32 bits.</param>
+    private static bool TryParseDatabase(
+        CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> legacyError = default)
     {
         database = 0;
         if (!context.TryInteger(argument, out long number))
@@ -125,19 +125,19 @@ internal static class DatabaseCommands
         if (number is < int.MinValue or > int.MaxValue)
         {
             context.Reply.Error(context.Version >= GroupVersion.Databases ? Errors.NotInt32
-                : before.IsEmpty ? Errors.NotInteger : before);
+                : legacyError.IsEmpty ? Errors.NotInteger : legacyError);
             return false;
         }
 
         database = (int)number;
-        return IsThere(context, number);
+        return CheckInRange(context, number);
     }
 
-    private static bool IsThere(CommandContext context, long number)
+    private static bool CheckInRange(CommandContext context, long number)
     {
         if (number == 0)
             return true;
-        if (!HasSeveral(context, Errors.NoSuchDatabase))
+        if (!CheckMultipleDatabases(context, Errors.NoSuchDatabase))
             return false;
         if (number > 0 && number < context.Options.Databases)
             return true;
@@ -150,11 +150,11 @@ internal static class DatabaseCommands
     /// Otherwise replies with an error. A script gets the text of earlier releases, because it may store the text and
     /// replicas must not diverge.
     /// </summary>
-    private static bool HasSeveral(CommandContext context, ReadOnlySpan<byte> before)
+    private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
     {
         if (context.Version >= GroupVersion.Databases && context.Slots is null)
             return true;
-        context.Reply.Error(context.RepliesToScript || context.Slots is not null ? before : Errors.OnlyFirstDatabase);
+        context.Reply.Error(context.RepliesToScript || context.Slots is not null ? legacyError : Errors.OnlyFirstDatabase);
         return false;
     }
 
@@ -170,7 +170,7 @@ internal static class DatabaseCommands
             }
             else if (args.Is(i, "db"u8) && i + 1 < args.Count)
             {
-                if (!TryFind(context, args[++i], out database))
+                if (!TryParseDatabase(context, args[++i], out database))
                     return false;
             }
             else

@@ -62,7 +62,7 @@ internal static class DumpCommands
         if (expiry != 0 && expiry <= context.Horizon)
         {
             if (isReplaced)
-                context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+                context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
         else
         {
@@ -71,7 +71,7 @@ internal static class DumpCommands
                 context.Keyspace.SetExpiry(key, expiry);
             if (options.IdleSeconds >= 0)
                 context.Keyspace.SetIdle(key, options.IdleSeconds);
-            context.Keyspace.Modified(key, EventClass.Generic, "restore"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "restore"u8);
             context.Keyspace.NotifyReplaced(key, replaced, value.Type);
         }
 

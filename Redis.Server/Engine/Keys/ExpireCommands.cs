@@ -5,24 +5,24 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal static class ExpireCommands
 {
-    private const CommandFlags Change = CommandFlags.Write | CommandFlags.Fast;
-    private const CommandFlags Read = CommandFlags.ReadOnly | CommandFlags.Fast;
-    private const KeyFlags Changed = KeyFlags.ReadWrite | KeyFlags.Update;
-    private const KeyFlags Seen = KeyFlags.ReadOnly | KeyFlags.Access;
+    private const CommandFlags WriteFlags = CommandFlags.Write | CommandFlags.Fast;
+    private const CommandFlags ReadFlags = CommandFlags.ReadOnly | CommandFlags.Fast;
+    private const KeyFlags WriteKeyFlags = KeyFlags.ReadWrite | KeyFlags.Update;
+    private const KeyFlags ReadKeyFlags = KeyFlags.ReadOnly | KeyFlags.Access;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new("expire", -3, Change, AclCategories.Keyspace, Expire, Keys.At(1, Changed)),
-        new("pexpire", -3, Change, AclCategories.Keyspace, PExpire, Keys.At(1, Changed)),
-        new("expireat", -3, Change, AclCategories.Keyspace, ExpireAt, Keys.At(1, Changed)),
-        new("pexpireat", -3, Change, AclCategories.Keyspace, PExpireAt, Keys.At(1, Changed))
-        { Traits = CommandTraits.TellsExpiry },
-        new("persist", 2, Change, AclCategories.Keyspace, Persist, Keys.At(1, Changed))
-        { Traits = CommandTraits.TellsExpiry },
-        new("ttl", 2, Read, AclCategories.Keyspace, Ttl, Keys.At(1, Seen)),
-        new("pttl", 2, Read, AclCategories.Keyspace, PTtl, Keys.At(1, Seen)),
-        new("expiretime", 2, Read, AclCategories.Keyspace, ExpireTime, Keys.At(1, Seen)),
-        new("pexpiretime", 2, Read, AclCategories.Keyspace, PExpireTime, Keys.At(1, Seen)),
+        new("expire", -3, WriteFlags, AclCategories.Keyspace, Expire, Keys.At(1, WriteKeyFlags)),
+        new("pexpire", -3, WriteFlags, AclCategories.Keyspace, PExpire, Keys.At(1, WriteKeyFlags)),
+        new("expireat", -3, WriteFlags, AclCategories.Keyspace, ExpireAt, Keys.At(1, WriteKeyFlags)),
+        new("pexpireat", -3, WriteFlags, AclCategories.Keyspace, PExpireAt, Keys.At(1, WriteKeyFlags))
+        { Traits = CommandTraits.ReplicatesExpiry },
+        new("persist", 2, WriteFlags, AclCategories.Keyspace, Persist, Keys.At(1, WriteKeyFlags))
+        { Traits = CommandTraits.ReplicatesExpiry },
+        new("ttl", 2, ReadFlags, AclCategories.Keyspace, Ttl, Keys.At(1, ReadKeyFlags)),
+        new("pttl", 2, ReadFlags, AclCategories.Keyspace, PTtl, Keys.At(1, ReadKeyFlags)),
+        new("expiretime", 2, ReadFlags, AclCategories.Keyspace, ExpireTime, Keys.At(1, ReadKeyFlags)),
+        new("pexpiretime", 2, ReadFlags, AclCategories.Keyspace, PExpireTime, Keys.At(1, ReadKeyFlags)),
     ];
 
     [Flags]
@@ -51,21 +51,21 @@ internal static class ExpireCommands
     {
         bool persisted = !context.Keyspace.FindForWrite(args[1]).IsNone && context.Keyspace.ClearExpiry(args[1]);
         if (persisted)
-            context.Keyspace.Modified(args[1], EventClass.Generic, "persist"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.Generic, "persist"u8);
         context.Reply.Integer(persisted);
     }
 
     public static void Ttl(CommandContext context, CommandArgs args) =>
-        Remaining(context, args[1], context.TimeOfDay, isSeconds: true);
+        ReplyTtl(context, args[1], context.TimeOfDay, isSeconds: true);
 
     public static void PTtl(CommandContext context, CommandArgs args) =>
-        Remaining(context, args[1], context.TimeOfDay, isSeconds: false);
+        ReplyTtl(context, args[1], context.TimeOfDay, isSeconds: false);
 
     public static void ExpireTime(CommandContext context, CommandArgs args) =>
-        Remaining(context, args[1], baseTime: 0, isSeconds: true);
+        ReplyTtl(context, args[1], baseTime: 0, isSeconds: true);
 
     public static void PExpireTime(CommandContext context, CommandArgs args) =>
-        Remaining(context, args[1], baseTime: 0, isSeconds: false);
+        ReplyTtl(context, args[1], baseTime: 0, isSeconds: false);
 
     private static void SetExpiry(CommandContext context, CommandArgs args, string command, long baseTime,
         bool isSeconds)
@@ -82,7 +82,7 @@ internal static class ExpireCommands
         at = (isSeconds ? at * 1000 : at) + baseTime;
         ReadOnlySpan<byte> key = args[1];
         Keyspace keyspace = context.Keyspace;
-        if (keyspace.FindForWrite(key).IsNone || !Holds(condition, keyspace.ExpiryOf(key), at))
+        if (keyspace.FindForWrite(key).IsNone || !IsConditionMet(condition, keyspace.ExpiryOf(key), at))
         {
             context.Reply.Integer(0);
             return;
@@ -91,12 +91,12 @@ internal static class ExpireCommands
         if (at <= context.Horizon)
         {
             keyspace.Remove(key);
-            keyspace.Modified(key, EventClass.Generic, "del"u8);
+            keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
         else
         {
             keyspace.SetExpiry(key, at);
-            keyspace.Modified(key, EventClass.Generic, "expire"u8);
+            keyspace.SignalModified(key, EventClass.Generic, "expire"u8);
         }
 
         context.Reply.Integer(1);
@@ -105,7 +105,7 @@ internal static class ExpireCommands
     /// <summary>
     /// Evaluates NX, XX, GT and LT. A key without an expiry compares as expiring later than any time.
     /// </summary>
-    private static bool Holds(Condition condition, long current, long at)
+    private static bool IsConditionMet(Condition condition, long current, long at)
     {
         if ((condition & Condition.IfNone) != 0 && current != -1)
             return false;
@@ -150,7 +150,7 @@ internal static class ExpireCommands
         return true;
     }
 
-    private static void Remaining(CommandContext context, ReadOnlySpan<byte> key, long baseTime, bool isSeconds)
+    private static void ReplyTtl(CommandContext context, ReadOnlySpan<byte> key, long baseTime, bool isSeconds)
     {
         if (context.Keyspace.Find(key).IsNone)
         {

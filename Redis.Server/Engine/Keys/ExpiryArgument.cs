@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 internal readonly ref struct ExpiryArgument
 {
     /// <summary>Whether an expiry was given.</summary>
-    public bool IsGiven { get; init; }
+    public bool IsSpecified { get; init; }
 
     /// <summary>The unparsed number.</summary>
     public ReadOnlySpan<byte> Text { get; init; }

@@ -42,7 +42,7 @@ internal static class KeyCommands
         {
             if (!context.Keyspace.Remove(args[i], isLazy))
                 continue;
-            context.Keyspace.Modified(args[i], EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(args[i], EventClass.Generic, "del"u8);
             removed++;
         }
 
@@ -54,16 +54,16 @@ internal static class KeyCommands
     /// <summary>TOUCH updates the access time even under CLIENT NO-TOUCH.</summary>
     public static void Touch(CommandContext context, CommandArgs args)
     {
-        bool leavesAccessTimes = context.Databases.LeavesAccessTimes;
-        context.Databases.LeavesAccessTimes = false;
+        bool leavesAccessTimes = context.Databases.IsNoTouch;
+        context.Databases.IsNoTouch = false;
         Count(context, args);
-        context.Databases.LeavesAccessTimes = leavesAccessTimes;
+        context.Databases.IsNoTouch = leavesAccessTimes;
     }
 
     public static void Type(CommandContext context, CommandArgs args)
     {
         RedisValue value = context.Keyspace.Peek(args[1]);
-        context.Keyspace.Answered(args[1], !value.IsNone);
+        context.Keyspace.RecordLookup(args[1], !value.IsNone);
         context.Reply.SimpleString(value.TypeName);
     }
 
@@ -129,8 +129,8 @@ internal static class KeyCommands
             keyspace.Set(target, value);
             if (expiry >= 0)
                 keyspace.SetExpiry(target, expiry);
-            keyspace.Modified(source, EventClass.Generic, "rename_from"u8);
-            keyspace.Modified(target, EventClass.Generic, "rename_to"u8);
+            keyspace.SignalModified(source, EventClass.Generic, "rename_from"u8);
+            keyspace.SignalModified(target, EventClass.Generic, "rename_to"u8);
             keyspace.NotifyReplaced(target, replaced, value.Type);
         }
 

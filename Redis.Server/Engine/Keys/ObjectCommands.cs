@@ -27,8 +27,8 @@ internal static class ObjectCommands
             return;
         context.Reply.BulkString(value.Type switch
         {
-            RedisType.List when context.Reply.Speaks70 => "quicklist",
-            RedisType.Set when context.Reply.Speaks70 && value.Encoding == "listpack" => "hashtable",
+            RedisType.List when context.Reply.UsesRedis70Format => "quicklist",
+            RedisType.Set when context.Reply.UsesRedis70Format && value.Encoding == "listpack" => "hashtable",
             _ => value.Encoding,
         });
     }
@@ -64,7 +64,7 @@ internal static class ObjectCommands
     private static bool TryFind(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value)
     {
         value = context.Keyspace.Peek(key);
-        context.Keyspace.Answered(key, !value.IsNone, tells: false);
+        context.Keyspace.RecordLookup(key, !value.IsNone, notifiesMiss: false);
         if (value.IsNone)
             context.Reply.Null();
         return !value.IsNone;

@@ -15,7 +15,7 @@ namespace Redis.Server.Engine;
 internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare, Comparison<T> compareTotal)
 {
     // Only adversarial input, on which quicksort is quadratic, needs this many rounds.
-    private const int MostRounds = 200;
+    private const int MaxRounds = 200;
 
     private readonly Span<T> _items = items;
 
@@ -26,7 +26,7 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
     {
         while (length >= 7)
         {
-            if (++rounds > MostRounds)
+            if (++rounds > MaxRounds)
             {
                 _items.Slice(start, length).Sort(compareTotal);
                 return;

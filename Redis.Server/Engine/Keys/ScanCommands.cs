@@ -19,7 +19,7 @@ internal static class ScanCommands
         int count = 0;
         for (int i = 0; i < keyspace.Count; i++)
         {
-            if ((!matchesAll && !Glob.Matches(pattern, keyspace.KeyAt(i))) || keyspace.IsDueAt(i))
+            if ((!matchesAll && !Glob.Matches(pattern, keyspace.KeyAt(i))) || keyspace.IsExpiredAt(i))
                 continue;
             context.Reply.BulkString(keyspace.KeyAt(i));
             count++;
@@ -39,7 +39,7 @@ internal static class ScanCommands
         long steps = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
         do
         {
-            cursor = context.Reply.Speaks70 ? keyspace.ScanBuckets(cursor, found) : keyspace.Scan(cursor, found);
+            cursor = context.Reply.UsesRedis70Format ? keyspace.ScanBuckets(cursor, found) : keyspace.Scan(cursor, found);
         }
         while (cursor != 0 && steps-- > 0 && found.Count < options.Count);
 
@@ -50,7 +50,7 @@ internal static class ScanCommands
         foreach (int index in found)
         {
             ReadOnlySpan<byte> key = keyspace.KeyAt(index);
-            if (!options.Matches(key) || !options.MatchesType(keyspace.ValueAt(index)) || keyspace.IsDueAt(index))
+            if (!options.Matches(key) || !options.MatchesType(keyspace.ValueAt(index)) || keyspace.IsExpiredAt(index))
                 continue;
             context.Reply.BulkString(key);
             count++;
@@ -67,7 +67,7 @@ internal static class ScanCommands
         for (int tries = 0; tries < MaxTries && keyspace.Count > 0; tries++)
         {
             int index = context.Random.Next(keyspace.Count);
-            if (keyspace.IsDueAt(index))
+            if (keyspace.IsExpiredAt(index))
                 continue;
             context.Reply.BulkString(keyspace.KeyAt(index));
             return;

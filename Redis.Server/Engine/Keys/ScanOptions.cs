@@ -48,7 +48,7 @@ internal readonly ref struct ScanOptions
     {
         cursor = 0;
         bool isNumber = Numbers.TryParseInteger(text, out long number);
-        bool is70 = context.Reply.Speaks70; // Redis 7.0's strtoul accepts a sign or an empty text
+        bool is70 = context.Reply.UsesRedis70Format; // Redis 7.0's strtoul accepts a sign or an empty text
         ReadOnlySpan<byte> digits = is70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
         bool isNegative = digits.Length > 0 && digits[0] == '-';
         digits = digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+' ? digits[1..] : digits;
@@ -98,7 +98,7 @@ internal readonly ref struct ScanOptions
             {
                 options = options with { TypeName = args[i + 1], HasType = true };
             }
-            else if (args.Is(i, "novalues"u8) && !context.Reply.Speaks70)
+            else if (args.Is(i, "novalues"u8) && !context.Reply.UsesRedis70Format)
             {
                 if (within != RedisType.Hash)
                 {

@@ -12,10 +12,10 @@ internal static class SortCommands
     [
         new("sort", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, Categories, Sort,
             Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore, ParsesKeys = ParseKeys },
+        { Traits = CommandTraits.NeedsCallerRights, CompletesKeys = TryFindStore, ParsesKeys = ParseKeys },
         new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
             Keys.At(1, Reads), Keys.Unknown(Reads))
-        { Traits = CommandTraits.AsksForRights, CompletesKeys = TryFindStore },
+        { Traits = CommandTraits.NeedsCallerRights, CompletesKeys = TryFindStore },
     ];
 
     public static void Sort(CommandContext context, CommandArgs args) => Run(context, args, mayStore: true);
@@ -83,7 +83,7 @@ internal static class SortCommands
             ((SortedSetValue)context.Keyspace.FindForWrite(args[1]).Object!).ConvertToTable();
 
         bool isSorted = options.By is not { IsConstant: true };
-        if (!isSorted && source.Type == RedisType.Set && options.StoreAt != 0)
+        if (!isSorted && source.Type == RedisType.Set && options.StoreKeyIndex != 0)
         {
             // A set has no defined order, so sort it anyway to make the stored result deterministic.
             isSorted = options.IsAlphabetic = true;
@@ -102,10 +102,10 @@ internal static class SortCommands
         }
 
         ReadOnlySpan<SortItem> wanted = isSorted ? items.AsSpan()[limit] : items;
-        if (options.StoreAt == 0)
+        if (options.StoreKeyIndex == 0)
             Reply(context, options, wanted);
         else
-            Store(context, args[options.StoreAt], options, wanted);
+            Store(context, args[options.StoreKeyIndex], options, wanted);
     }
 
     /// <summary>
@@ -158,7 +158,7 @@ internal static class SortCommands
             item.Position = i;
             item.By = options.By == null ? item.Element : options.By.Find(context, item.Element);
             // Without STORE, Redis compares with strcoll, which stops at a NUL.
-            if (options.IsAlphabetic && options.StoreAt == 0 && item.By != null
+            if (options.IsAlphabetic && options.StoreKeyIndex == 0 && item.By != null
                 && Array.IndexOf(item.By, (byte)0) is >= 0 and int end)
             {
                 item.By = item.By[..end];
@@ -209,7 +209,7 @@ internal static class SortCommands
     /// </summary>
     private static bool TryScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
     {
-        if (context.Speaks88 && !context.IsFromSource)
+        if (context.UsesRedis88Replies && !context.IsFromSource)
             return Numbers.TryParseDouble(text, out score);
         int end = text.IndexOf((byte)0);
         text = end < 0 ? text : text[..end];
@@ -258,11 +258,11 @@ internal static class SortCommands
         if (count > 0)
         {
             context.Keyspace.Set(key, new RedisValue(list));
-            context.Keyspace.Modified(key, EventClass.List, "sortstore"u8);
+            context.Keyspace.SignalModified(key, EventClass.List, "sortstore"u8);
         }
         else if (context.Keyspace.Remove(key))
         {
-            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
 
         context.Reply.Integer(count);

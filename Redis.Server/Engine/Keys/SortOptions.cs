@@ -22,7 +22,7 @@ internal sealed class SortOptions
     public long LimitCount { get; private set; } = -1;
 
     /// <summary>The index of STORE's key among the arguments, or 0.</summary>
-    public int StoreAt { get; private set; }
+    public int StoreKeyIndex { get; private set; }
 
     /// <summary>Parses the options. Returns null after replying with an error.</summary>
     public static SortOptions? TryRead(CommandContext context, CommandArgs args, bool mayStore)
@@ -70,7 +70,7 @@ internal sealed class SortOptions
 
         if (mayStore && following >= 1 && Ascii.EqualsIgnoreCase(word, "store"u8))
         {
-            StoreAt = at + 1;
+            StoreKeyIndex = at + 1;
             return 2;
         }
 
@@ -78,17 +78,17 @@ internal sealed class SortOptions
         {
             By = new SortPattern(args[at + 1]);
             return By.IsConstant || MayReadAnyKey(context, args)
-                ? 2 : Refuse(context, "ERR BY option of SORT denied due to insufficient ACL permissions."u8);
+                ? 2 : Fail(context, "ERR BY option of SORT denied due to insufficient ACL permissions."u8);
         }
 
         if (following >= 1 && Ascii.EqualsIgnoreCase(word, "get"u8))
         {
             Get.Add(new SortPattern(args[at + 1]));
             return MayReadAnyKey(context, args)
-                ? 2 : Refuse(context, "ERR GET option of SORT denied due to insufficient ACL permissions."u8);
+                ? 2 : Fail(context, "ERR GET option of SORT denied due to insufficient ACL permissions."u8);
         }
 
-        return Refuse(context, Errors.Syntax);
+        return Fail(context, Errors.Syntax);
     }
 
     /// <summary>
@@ -97,9 +97,9 @@ internal sealed class SortOptions
     /// </summary>
     private static bool MayReadAnyKey(CommandContext context, CommandArgs args) =>
         context.Caller is not { } caller
-            || (context.Table.Find(args[0]) is { } command && caller.MayReadAnyKey(command, args));
+            || (context.Table.Find(args[0]) is { } command && caller.CanReadAnyKey(command, args));
 
-    private static int Refuse(CommandContext context, ReadOnlySpan<byte> error)
+    private static int Fail(CommandContext context, ReadOnlySpan<byte> error)
     {
         context.Reply.Error(error);
         return 0;

@@ -25,7 +25,7 @@ internal static class WatchCommands
         // If a key has expired only by the leader's clock, the command is rerun once cluster time has caught up.
         for (int i = 1; i < args.Count; i++)
             context.Keyspace.Peek(args[i]);
-        if (context.Databases.MetDueKey)
+        if (context.Databases.SawExpiredKey)
             return;
         for (int i = 1; i < args.Count; i++)
             context.Databases.Watch(context.Keyspace, args[i], watches);

@@ -4,7 +4,7 @@ using System.Security.Cryptography;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// RAFT.ONCE token command …: makes a request idempotent (see <see cref="OnceRuns"/>). The request is logged
+/// RAFT.ONCE token command …: makes a request idempotent (see <see cref="OnceExecutor"/>). The request is logged
 /// unmodified, and unwrapped when it is applied. Inside a transaction, RAFT.ONCE with only a token applies to the whole
 /// transaction.
 /// </summary>
@@ -13,8 +13,8 @@ internal static class OnceCommand
     /// <summary>The number of arguments before the inner command.</summary>
     public const int HeadWords = 2;
 
-    // For longer arguments, OnceSum.Legacy covers only the beginning and the end.
-    private const int MostSummed = 32 * 1024;
+    // For longer arguments, RequestFingerprint.Legacy covers only the beginning and the end.
+    private const int MaxLegacyHashedBytes = 32 * 1024;
 
     /// <summary>RAFT.ONCE needs no ACL permission of its own; the inner command is checked instead.</summary>
     public static Command Row { get; } = new("raft.once", -HeadWords,
@@ -27,11 +27,11 @@ internal static class OnceCommand
     };
 
     /// <summary>Whether the request is a RAFT.ONCE that wraps another command.</summary>
-    public static bool Carries(Command? command, CommandArgs args) => command == Row && args.Count > HeadWords;
+    public static bool WrapsCommand(Command? command, CommandArgs args) => command == Row && args.Count > HeadWords;
 
     /// <summary>The arguments of the inner command, or <paramref name="args"/> if nothing is wrapped.</summary>
-    public static CommandArgs Proper(Command? command, CommandArgs args) =>
-        Carries(command, args) ? args.From(HeadWords) : args;
+    public static CommandArgs Unwrap(Command? command, CommandArgs args) =>
+        WrapsCommand(command, args) ? args.From(HeadWords) : args;
 
     /// <summary>
     /// Builds the request for the log, using the original command names regardless of rename-command.
@@ -44,7 +44,7 @@ internal static class OnceCommand
     /// fall back from one to the other.
     /// </summary>
     [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
-    public static OnceSum SumOf(CommandContext context, Command command, CommandArgs inside)
+    public static RequestFingerprint FingerprintOf(CommandContext context, Command command, CommandArgs inside)
     {
         int rest = 1;
         ulong sum = (ulong)context.Keyspace.Number;
@@ -61,18 +61,18 @@ internal static class OnceCommand
         }
         else
         {
-            sum = Mix(sum, command.NameSum);
+            sum = Mix(sum, command.NameHash);
         }
 
         ReadOnlySpan<byte> tail = rest < inside.Count ? inside.Tail(rest) : default;
-        return Complete(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.AsksForRights);
+        return Complete(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.NeedsCallerRights);
     }
 
     /// <summary>Computes a transaction's fingerprint.</summary>
     /// <param name="context">Supplies the database, the caller and the group version.</param>
     /// <param name="frames">The transaction's commands.</param>
-    /// <param name="asksForRights">Whether any of them has <see cref="Command.AsksForRights"/>.</param>
-    public static OnceSum SumOf(CommandContext context, ReadOnlySpan<byte> frames, bool asksForRights) =>
+    /// <param name="asksForRights">Whether any of them has <see cref="Command.NeedsCallerRights"/>.</param>
+    public static RequestFingerprint FingerprintOf(CommandContext context, ReadOnlySpan<byte> frames, bool asksForRights) =>
         Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, asksForRights);
 
     /// <summary>
@@ -80,28 +80,28 @@ internal static class OnceCommand
     /// can read keys that it does not name. Other requests need no caller, because any user who may send them may also
     /// read their reply. All unrestricted users count as one caller.
     /// </summary>
-    private static OnceSum Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes, bool asksForRights)
+    private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes, bool asksForRights)
     {
         ulong sum = legacy;
         if (context.Version >= GroupVersion.StrictTokens)
         {
-            if (bytes.Length > MostSummed)
+            if (bytes.Length > MaxLegacyHashedBytes)
                 sum = Mix(sum, SipHash.Hash(bytes));
 
             if (asksForRights)
                 sum = Mix(sum, context.Caller?.NameHash ?? 0);
         }
 
-        return new OnceSum(sum, legacy);
+        return new RequestFingerprint(sum, legacy);
     }
 
     private static ulong MixEnds(ulong sum, ReadOnlySpan<byte> frames)
     {
         sum = Mix(sum, (ulong)frames.Length);
-        if (frames.Length > MostSummed)
+        if (frames.Length > MaxLegacyHashedBytes)
         {
-            sum = Mix(sum, SipHash.Hash(frames[^(MostSummed / 2)..]));
-            frames = frames[..(MostSummed / 2)];
+            sum = Mix(sum, SipHash.Hash(frames[^(MaxLegacyHashedBytes / 2)..]));
+            frames = frames[..(MaxLegacyHashedBytes / 2)];
         }
 
         return Mix(sum, SipHash.Hash(frames));

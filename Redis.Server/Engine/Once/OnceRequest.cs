@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 /// The fingerprint used before <see cref="GroupVersion.StrictTokens"/>, so that a retry still finds its reply after an
 /// upgrade.
 /// </param>
-internal readonly record struct OnceSum(ulong Value, ulong Legacy)
+internal readonly record struct RequestFingerprint(ulong Value, ulong Legacy)
 {
     public bool Matches(ulong stored) => stored == Value || stored == Legacy;
 }
@@ -17,16 +17,16 @@ internal readonly record struct OnceSum(ulong Value, ulong Legacy)
 /// <param name="sum">The fingerprint of the request.</param>
 /// <param name="slot">The hash slot of the first key; -1 if there is none.</param>
 /// <param name="version">The RESP version of the reply.</param>
-internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, OnceSum sum, int slot, int version)
+internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, RequestFingerprint sum, int slot, int version)
 {
     public OnceRequest(ReadOnlySpan<byte> token, ulong sum, int slot, int version)
-        : this(token, SipHash.Hash(token), new OnceSum(sum, sum), slot, version)
+        : this(token, SipHash.Hash(token), new RequestFingerprint(sum, sum), slot, version)
     {
     }
 
     public readonly ReadOnlySpan<byte> Token = token;
     public readonly ulong Hash = hash;
-    public readonly OnceSum Sum = sum;
+    public readonly RequestFingerprint Fingerprint = sum;
     public readonly int Slot = slot;
     public readonly int Version = version;
 }
@@ -34,12 +34,12 @@ internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, O
 /// <summary>
 /// A heap copy of a <see cref="OnceRequest"/>, kept while its command is blocked (<see cref="BlockedClient"/>).
 /// </summary>
-internal sealed record OnceWaiter(byte[] Token, ulong Sum, int Slot, int Version)
+internal sealed record OnceWaiter(byte[] Token, ulong Fingerprint, int Slot, int Version)
 {
     public OnceWaiter(in OnceRequest request)
-        : this(request.Token.ToArray(), request.Sum.Value, request.Slot, request.Version)
+        : this(request.Token.ToArray(), request.Fingerprint.Value, request.Slot, request.Version)
     {
     }
 
-    public OnceRequest Request => new(Token, Sum, Slot, Version);
+    public OnceRequest Request => new(Token, Fingerprint, Slot, Version);
 }

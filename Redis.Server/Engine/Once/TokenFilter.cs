@@ -7,9 +7,9 @@ namespace Redis.Server.Engine;
 internal sealed class TokenFilter
 {
     private const ulong Spread = 0x9E3779B97F4A7C15;
-    private const int TokensAWord = 2;
+    private const int TokensPerWord = 2;
 
-    // The low hash bits are ignored: AnswerBlock does not store them, so a rebuild could not use them.
+    // The low hash bits are ignored: StoredReplyBlock does not store them, so a rebuild could not use them.
     private const int UnusedBits = 16;
 
     private readonly ulong[] _words;
@@ -18,7 +18,7 @@ internal sealed class TokenFilter
     /// <param name="tokens">The capacity; at least 2.</param>
     public TokenFilter(int tokens)
     {
-        _words = new ulong[tokens / TokensAWord];
+        _words = new ulong[tokens / TokensPerWord];
         _left = tokens;
     }
 
@@ -30,22 +30,22 @@ internal sealed class TokenFilter
     public long MemoryBytes => HeapSize.ObjectOverhead + (long)_words.Length * sizeof(ulong);
 
     /// <summary>Whether a token with this hash may have been added.</summary>
-    public bool MayHave(ulong hash)
+    public bool MayContain(ulong hash)
     {
         ulong bits = BitsOf(hash);
-        return (_words[PlaceOf(hash)] & bits) == bits;
+        return (_words[WordIndex(hash)] & bits) == bits;
     }
 
     public void Add(ulong hash)
     {
-        _words[PlaceOf(hash)] |= BitsOf(hash);
+        _words[WordIndex(hash)] |= BitsOf(hash);
         _left--;
     }
 
     /// <summary>Prefetches the token's word into the CPU cache.</summary>
-    public void Prefetch(ulong hash) => Engine.Prefetch.Struct(ref _words[PlaceOf(hash)]);
+    public void Prefetch(ulong hash) => Engine.Prefetch.Struct(ref _words[WordIndex(hash)]);
 
-    private int PlaceOf(ulong hash) => (int)(((hash >> 32) * (ulong)_words.Length) >> 32);
+    private int WordIndex(ulong hash) => (int)(((hash >> 32) * (ulong)_words.Length) >> 32);
 
     private static ulong BitsOf(ulong hash)
     {

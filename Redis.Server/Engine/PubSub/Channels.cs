@@ -16,7 +16,7 @@ internal sealed class Channels
     public KeyspaceNotifications? Notifications { get; set; }
 
     /// <summary>Forwards each PUBLISH to the other shard groups.</summary>
-    public ChannelMessage? Beyond { get; set; }
+    public ChannelMessage? ForwardToOtherGroups { get; set; }
 
     /// <summary>Whether there are no subscriptions of any kind.</summary>
     public bool IsEmpty => _tables[0].Count + _tables[1].Count + _tables[2].Count == 0;
@@ -81,10 +81,10 @@ internal sealed class Channels
     /// </summary>
     /// <param name="channel">The event name.</param>
     /// <param name="message">The event details.</param>
-    /// <param name="of">Selects the receivers; null selects all.</param>
-    public void PublishNews(
-        ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, Predicate<ISubscriber>? of = null) =>
-        Publish(channel, message, isNews: true, of);
+    /// <param name="filter">Selects the receivers; null selects all.</param>
+    public void PublishServerEvent(
+        ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, Predicate<ISubscriber>? filter = null) =>
+        Publish(channel, message, isNews: true, filter);
 
     private int Publish(
         ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isNews, Predicate<ISubscriber>? of)
@@ -103,7 +103,7 @@ internal sealed class Channels
             }
 
             receivers += patterns.ValueAt(i).Count;
-            Forget();
+            ClearWriters();
         }
 
         return receivers;
@@ -113,7 +113,7 @@ internal sealed class Channels
     /// SPUBLISH: sends a message to the subscribers of the shard channel. Returns the number of receivers.
     /// </summary>
     public int PublishToShard(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
-        Deliver(SubscriptionKind.ShardChannel, "smessage"u8, channel, message, of: null);
+        Deliver(SubscriptionKind.ShardChannel, "smessage"u8, channel, message, filter: null);
 
     /// <summary>
     /// Unsubscribes clients from shard channels whose slot has moved to another group, and notifies them as Redis does.
@@ -145,7 +145,7 @@ internal sealed class Channels
     /// Disconnects all subscribers. Used when this node may have skipped published messages, so that clients notice the
     /// gap.
     /// </summary>
-    public void DismissAll()
+    public void DisconnectAll()
     {
         HashSet<ISubscriber> all = [];
         foreach (Dict<HashSet<ISubscriber>> table in _tables)
@@ -157,12 +157,12 @@ internal sealed class Channels
         foreach (ISubscriber subscriber in all)
         {
             UnsubscribeAll(subscriber);
-            subscriber.Dismiss();
+            subscriber.CloseAfterPending();
         }
     }
 
     private int Deliver(SubscriptionKind kind, ReadOnlySpan<byte> word, ReadOnlySpan<byte> channel,
-        ReadOnlySpan<byte> message, Predicate<ISubscriber>? of)
+        ReadOnlySpan<byte> message, Predicate<ISubscriber>? filter)
     {
         Dict<HashSet<ISubscriber>> table = _tables[(int)kind];
         int index = table.Count == 0 ? -1 : table.IndexOf(channel);
@@ -171,11 +171,11 @@ internal sealed class Channels
         HashSet<ISubscriber> subscribers = table.ValueAt(index);
         foreach (ISubscriber subscriber in subscribers)
         {
-            if (of is null || of(subscriber))
+            if (filter is null || filter(subscriber))
                 subscriber.Push(Encode(subscriber.ProtocolVersion, word, channel, message));
         }
 
-        Forget();
+        ClearWriters();
         return subscribers.Count;
     }
 
@@ -211,7 +211,7 @@ internal sealed class Channels
         return writer.Written;
     }
 
-    private void Forget()
+    private void ClearWriters()
     {
         foreach (RespWriter writer in _writers)
             writer.Clear();

@@ -13,10 +13,10 @@ internal interface ISubscriber
 
     /// <summary>
     /// Sends a message between replies, never inside one. A message caused by the client's own request follows that
-    /// request's reply, unless <paramref name="isAhead"/> is set.
+    /// request's reply, unless <paramref name="beforeReply"/> is set.
     /// </summary>
-    void Push(ReadOnlySpan<byte> message, bool isAhead = false);
+    void Push(ReadOnlySpan<byte> message, bool beforeReply = false);
 
     /// <summary>Closes the connection after sending its queued messages, because it may have missed others.</summary>
-    void Dismiss();
+    void CloseAfterPending();
 }

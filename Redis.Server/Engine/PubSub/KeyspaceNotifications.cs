@@ -13,7 +13,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     private byte[] _channel = new byte[128];
     private bool _isReading;
 
-    public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         KeyspaceEventClasses wanted = classes();
         if (kind == EventClass.Hash && _fields.Count > 0)
@@ -35,7 +35,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
         Publish(wanted, database, name, key);
     }
 
-    public void FieldChanged(ReadOnlySpan<byte> field)
+    public void OnFieldChanged(ReadOnlySpan<byte> field)
     {
         KeyspaceEventClasses wanted = classes();
         if ((wanted & KeyspaceEventClasses.SubkeyChannels) != 0 && (wanted & KeyspaceEventClasses.Hash) != 0
@@ -45,18 +45,18 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
         }
     }
 
-    public void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) => FieldChanged(field);
+    public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) => OnFieldChanged(field);
 
     /// <summary>Starts buffering key-miss events, so that a read that is retried does not publish them twice.</summary>
     public void BeginRead() => _isReading = true;
 
     /// <summary>Publishes the buffered key-miss events, or discards them if the read will be retried.</summary>
-    public void EndRead(bool isRepeated)
+    public void EndRead(bool willRetry)
     {
         _isReading = false;
         if (_misses.Count == 0)
             return;
-        if (!isRepeated)
+        if (!willRetry)
         {
             foreach ((int database, byte[] key) in _misses)
                 Publish(classes(), database, "keymiss"u8, key);
@@ -65,11 +65,11 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
         _misses.Clear();
     }
 
-    public void Modified(ReadOnlySpan<byte> key)
+    public void OnModified(ReadOnlySpan<byte> key)
     {
     }
 
-    public void Flushed()
+    public void OnFlushed()
     {
     }
 

@@ -15,9 +15,9 @@ internal static class PublishCommands
         new("publish", 3, Flags, AclCategories.None, (context, args) =>
         {
             context.Reply.Integer(context.Channels.Publish(args[1], args[2]));
-            context.Channels.Beyond?.Invoke(args[1], args[2]);
+            context.Channels.ForwardToOtherGroups?.Invoke(args[1], args[2]);
         })
-        { Traits = CommandTraits.NamesChannel | CommandTraits.IsTakenAnywhere },
+        { Traits = CommandTraits.NamesChannel | CommandTraits.AcceptedByFollowers },
         new("spublish", 3, Flags, AclCategories.None, (context, args) =>
             context.Reply.Integer(context.Channels.PublishToShard(args[1], args[2])),
             Keys.At(1, KeyFlags.NotKey))

@@ -14,14 +14,14 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     private const string DatabasesField = "raft-blocked-databases";
 
     // Each waiter's pending error, length-prefixed. Omitted if there are none.
-    private const string RefusalsField = "raft-blocked-refusals";
+    private const string ErrorsField = "raft-blocked-refusals";
 
     // Each waiter's RESP version, slot, checksum and length-prefixed idempotency token; zeros for a waiter without a
     // token. Omitted if there are none.
     private const string TokensField = "raft-blocked-tokens";
 
     // The incarnation id of each waiter's node, 8 bytes each. Omitted if none is known.
-    private const string RunsField = "raft-blocked-runs";
+    private const string IncarnationsField = "raft-blocked-runs";
 
     // One byte per waiter, 1 if it is suspended. Omitted if none is.
     private const string SuspendedField = "raft-blocked-suspended";
@@ -50,9 +50,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 
         writer.Flush();
         extras.Add(Field, bytes.ToArray());
-        SaveRefusals(extras);
+        SaveErrors(extras);
         SaveTokens(extras);
-        SaveRuns(extras);
+        SaveIncarnations(extras);
         if (clients.InOrderOfArrival.Any(static client => client.IsSuspended))
             extras.Add(SuspendedField, [.. clients.InOrderOfArrival.Select(static c => (byte)(c.IsSuspended ? 1 : 0))]);
         if (!clients.InOrderOfArrival.Any(static client => client.Database > 0))
@@ -71,9 +71,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
             return;
         using BinaryReader reader = new(new MemoryStream(bytes));
         byte[]? databases = extras.Find(DatabasesField);
-        byte[]? runs = extras.Find(RunsField);
+        byte[]? runs = extras.Find(IncarnationsField);
         byte[]? suspended = extras.Find(SuspendedField);
-        using BinaryReader? refusals = extras.Find(RefusalsField) is { } errors
+        using BinaryReader? refusals = extras.Find(ErrorsField) is { } errors
             ? new BinaryReader(new MemoryStream(errors)) : null;
         try
         {
@@ -84,8 +84,8 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
                 {
                     Database = databases is null
                         ? 0 : BinaryPrimitives.ReadInt32LittleEndian(databases.AsSpan(i * sizeof(int))),
-                    Refusal = refusals?.ReadBytes(ReadLength(refusals)) ?? [],
-                    Run = runs is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(runs.AsSpan(i * sizeof(long))),
+                    PendingError = refusals?.ReadBytes(ReadLength(refusals)) ?? [],
+                    IncarnationId = runs is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(runs.AsSpan(i * sizeof(long))),
                     IsSuspended = suspended is not null && suspended.AsSpan(i, 1)[0] != 0,
                 });
             }
@@ -98,20 +98,20 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         }
     }
 
-    private void SaveRefusals(RdbExtras extras)
+    private void SaveErrors(RdbExtras extras)
     {
-        if (!clients.InOrderOfArrival.Any(static client => client.Refusal.Length > 0))
+        if (!clients.InOrderOfArrival.Any(static client => client.PendingError.Length > 0))
             return;
         using MemoryStream bytes = new();
         using BinaryWriter writer = new(bytes);
         foreach (BlockedClient client in clients.InOrderOfArrival)
         {
-            writer.Write(client.Refusal.Length);
-            writer.Write(client.Refusal);
+            writer.Write(client.PendingError.Length);
+            writer.Write(client.PendingError);
         }
 
         writer.Flush();
-        extras.Add(RefusalsField, bytes.ToArray());
+        extras.Add(ErrorsField, bytes.ToArray());
     }
 
     private void SaveTokens(RdbExtras extras)
@@ -125,7 +125,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
             OnceWaiter once = client.Once ?? new OnceWaiter([], 0, 0, 0);
             writer.Write((byte)once.Version);
             writer.Write((short)once.Slot);
-            writer.Write(once.Sum);
+            writer.Write(once.Fingerprint);
             writer.Write(once.Token.Length);
             writer.Write(once.Token);
         }
@@ -144,19 +144,19 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
             (byte version, short slot, ulong sum) = (reader.ReadByte(), reader.ReadInt16(), reader.ReadUInt64());
             byte[] token = reader.ReadBytes(ReadLength(reader));
             if (version > 0)
-                clients.Name(client.Id, new OnceWaiter(token, sum, slot, version));
+                clients.AttachToken(client.Id, new OnceWaiter(token, sum, slot, version));
         }
     }
 
-    private void SaveRuns(RdbExtras extras)
+    private void SaveIncarnations(RdbExtras extras)
     {
-        if (!clients.InOrderOfArrival.Any(static client => client.Run != 0))
+        if (!clients.InOrderOfArrival.Any(static client => client.IncarnationId != 0))
             return;
         byte[] runs = new byte[clients.Count * sizeof(long)];
         int place = 0;
         foreach (BlockedClient client in clients.InOrderOfArrival)
-            BinaryPrimitives.WriteInt64LittleEndian(runs.AsSpan(place++ * sizeof(long)), client.Run);
-        extras.Add(RunsField, runs);
+            BinaryPrimitives.WriteInt64LittleEndian(runs.AsSpan(place++ * sizeof(long)), client.IncarnationId);
+        extras.Add(IncarnationsField, runs);
     }
 
     private static BlockedClient Read(BinaryReader reader)
@@ -168,7 +168,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         for (int i = 0; i < keys.Length; i++)
             keys[i] = reader.ReadBytes(ReadLength(reader));
         byte[] frame = reader.ReadBytes(ReadLength(reader));
-        return new BlockedClient(id, deadline, type, keys, frame) { MovesOn = IsMove(frame) };
+        return new BlockedClient(id, deadline, type, keys, frame) { WritesSecondKey = IsMove(frame) };
     }
 
     private static bool IsMove(byte[] frame)

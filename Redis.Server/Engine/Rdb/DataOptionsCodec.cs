@@ -59,7 +59,7 @@ internal static class DataOptionsCodec
         };
     }
 
-    private static long Value(ReadOnlySpan<byte> bytes, int index, long otherwise) =>
+    private static long Value(ReadOnlySpan<byte> bytes, int index, long defaultValue) =>
         bytes.Length >= (index + 1) * sizeof(long)
-            ? BinaryPrimitives.ReadInt64LittleEndian(bytes[(index * sizeof(long))..]) : otherwise;
+            ? BinaryPrimitives.ReadInt64LittleEndian(bytes[(index * sizeof(long))..]) : defaultValue;
 }

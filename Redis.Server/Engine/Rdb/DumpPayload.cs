@@ -8,7 +8,7 @@ namespace Redis.Server.Engine;
 internal sealed class DumpPayload : IDisposable
 {
     private readonly RdbOutput _output = new(compress: true);
-    private readonly RdbValueWriter _writer = new(new RdbDialect(IsDump: true, HasFieldTimes: true));
+    private readonly RdbValueWriter _writer = new(new RdbDialect(IsDump: true, HasFieldExpiries: true));
 
     /// <summary>The payload of a value, valid until the next call.</summary>
     public ReadOnlySpan<byte> Write(in RedisValue value)
@@ -30,7 +30,7 @@ internal sealed class DumpPayload : IDisposable
             return false;
         ulong checksum = BinaryPrimitives.ReadUInt64LittleEndian(payload[^8..]);
         int version = VersionOf(payload);
-        return (version <= RdbFormat.NewestPayloadOfAll
+        return (version <= RdbFormat.NewestCommonPayloadVersion
                 || (groupVersion >= GroupVersion.NewerPayloads && RdbFormat.IsKnown(version, groupVersion)))
             && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
     }

@@ -18,7 +18,7 @@ internal sealed class DirectKeyLoader : IKeyLoader
     public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
     {
         if (!keyspace.TryLoad(key, value, expiry))
-            throw RdbReader.Twice(key);
+            throw RdbReader.DuplicateKeyError(key);
     }
 
     public void Finish()

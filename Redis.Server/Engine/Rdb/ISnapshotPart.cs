@@ -10,7 +10,7 @@ internal interface ISnapshotPart
     /// Whether this is user data, which a backup restores into another cluster, as opposed to the cluster's own
     /// bookkeeping.
     /// </summary>
-    bool IsContent => false;
+    bool IsUserData => false;
 
     /// <summary>
     /// Adds the current state, as a field named <c>raft-…</c> or as function libraries. It is not incremental, so it
@@ -34,7 +34,7 @@ internal interface ISnapshotPart
     /// <summary>Restores the state that belongs with the keys of a backup, after those were loaded.</summary>
     void RestoreBackup(RdbExtras extras)
     {
-        if (IsContent)
+        if (IsUserData)
             Restore(extras);
     }
 }

@@ -1,7 +1,7 @@
 namespace Redis.Server.Engine;
 
 /// <summary>Receives a snapshot's bytes as they are produced and writes them out.</summary>
-internal interface ISnapshotSink : IRdbChunks
+internal interface ISnapshotSink : IRdbChunkSink
 {
     /// <summary>
     /// Whether the sink applies backpressure. Only keys that are about to change should be added then.

@@ -31,7 +31,7 @@ internal sealed class IntSetReader : PackedReader
         uint size = BinaryPrimitives.ReadUInt32LittleEndian(Take(4));
         uint count = BinaryPrimitives.ReadUInt32LittleEndian(Take(4));
         if (size is not (2 or 4 or 8) || ((long)size * count) + HeaderLength != Blob.Length)
-            throw Damaged("wrong total length");
+            throw CorruptionError("wrong total length");
 
         _size = (int)size;
     }

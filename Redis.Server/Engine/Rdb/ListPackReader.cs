@@ -34,7 +34,7 @@ internal sealed class ListPackReader : PackedReader
     protected override void ReadHeader()
     {
         if (Blob.Length < HeaderLength + 1 || BinaryPrimitives.ReadUInt32LittleEndian(Blob) != (uint)Blob.Length)
-            throw Damaged("wrong total length");
+            throw CorruptionError("wrong total length");
 
         Position = HeaderLength;
     }
@@ -63,7 +63,7 @@ internal sealed class ListPackReader : PackedReader
             0xF2 => IntegerDigits(3),
             0xF3 => IntegerDigits(4),
             0xF4 => IntegerDigits(8),
-            _ => throw Damaged("unknown encoding"),
+            _ => throw CorruptionError("unknown encoding"),
         };
     }
 

@@ -27,15 +27,15 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
     }
 
     /// <summary>
-    /// Records that the key at position <paramref name="place"/> in the file had the index <paramref name="number"/>.
+    /// Records that the key at position <paramref name="position"/> in the file had the index <paramref name="index"/>.
     /// </summary>
-    public void NoteOutOfOrder(int place, int number) => _outOfOrder.Add((place, number));
+    public void RecordOutOfOrder(int position, int index) => _outOfOrder.Add((position, index));
 
     /// <summary>
     /// Moves the keys that were saved out of order to their original indexes. The others fill the remaining indexes in
     /// file order.
     /// </summary>
-    public void PutInOrder()
+    public void RestoreOrder()
     {
         if (_outOfOrder.Count == 0)
             return;
@@ -64,6 +64,6 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
             number = next++;
         }
 
-        keyspace.Renumber(numbers);
+        keyspace.Permute(numbers);
     }
 }

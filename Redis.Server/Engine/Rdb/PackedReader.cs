@@ -33,18 +33,18 @@ internal abstract class PackedReader
 
     /// <summary>Returns the next element, and throws if there is none.</summary>
     public ReadOnlySpan<byte> Next() =>
-        TryNext(out ReadOnlySpan<byte> element) ? element : throw Damaged("an element is missing");
+        TryNext(out ReadOnlySpan<byte> element) ? element : throw CorruptionError("an element is missing");
 
     /// <summary>Validates the header and moves to the first element.</summary>
     protected abstract void ReadHeader();
 
-    protected RdbFormatException Damaged(string what) => new($"Damaged {Name}: {what}, at its byte {Position}");
+    protected RdbFormatException CorruptionError(string what) => new($"Damaged {Name}: {what}, at its byte {Position}");
 
     /// <summary>Consumes the next bytes, and throws if there are too few.</summary>
     protected ReadOnlySpan<byte> Take(long count)
     {
         if (count < 0 || count > Blob.Length - Position)
-            throw Damaged("it ends inside of an element");
+            throw CorruptionError("it ends inside of an element");
 
         ReadOnlySpan<byte> bytes = Blob.AsSpan(Position, (int)count);
         Position += (int)count;
@@ -55,7 +55,7 @@ internal abstract class PackedReader
     protected void CheckEnd()
     {
         if (Position != Blob.Length)
-            throw Damaged("bytes after its end");
+            throw CorruptionError("bytes after its end");
     }
 
     protected ReadOnlySpan<byte> Digits(long value)

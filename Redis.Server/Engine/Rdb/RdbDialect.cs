@@ -4,8 +4,8 @@ namespace Redis.Server.Engine;
 /// <param name="IsDump">
 /// Whether the bytes must equal those of Redis's DUMP, using the oldest encoding that can represent the value.
 /// </param>
-/// <param name="HasFieldTimes">
+/// <param name="HasFieldExpiries">
 /// Whether a hash with expiring fields uses Redis 7.4's encoding, which 7.0 rejects. Otherwise the times are written
-/// separately (<see cref="FieldTimes"/>).
+/// separately (<see cref="HashFieldExpiries"/>).
 /// </param>
-internal readonly record struct RdbDialect(bool IsDump, bool HasFieldTimes);
+internal readonly record struct RdbDialect(bool IsDump, bool HasFieldExpiries);

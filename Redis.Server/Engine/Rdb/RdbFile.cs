@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 internal static class RdbFile
 {
     /// <summary>Prefix of the auxiliary fields of this server. Redis ignores them.</summary>
-    public const string OwnPrefix = "raft-";
+    public const string FieldPrefix = "raft-";
 
     /// <summary>Marks a file as written by this server, so that values keep their encoding and order.</summary>
     public static ReadOnlySpan<byte> FormatField => "raft-format"u8;
@@ -17,26 +17,26 @@ internal static class RdbFile
     /// </summary>
     public static ReadOnlySpan<byte> OrderField => "raft-order"u8;
 
-    /// <summary>The field expiry times of the hash that follows (<see cref="FieldTimes"/>).</summary>
-    public static ReadOnlySpan<byte> FieldTimesField => "raft-field-times"u8;
+    /// <summary>The field expiry times of the hash that follows (<see cref="HashFieldExpiries"/>).</summary>
+    public static ReadOnlySpan<byte> FieldExpiriesField => "raft-field-times"u8;
 
-    /// <summary>The consumers' active times for the stream that follows (<see cref="ActiveTimes"/>).</summary>
+    /// <summary>The consumers' active times for the stream that follows (<see cref="ConsumerActiveTimes"/>).</summary>
     public static ReadOnlySpan<byte> ActiveTimesField => "raft-active-times"u8;
 
     /// <summary>Additional state of the stream that follows (<see cref="StreamSupplement"/>).</summary>
     public static ReadOnlySpan<byte> StreamSupplementField => "raft-stream-supplement"u8;
 
     /// <summary>
-    /// Marks the next set as not having the default encoding for its members (<see cref="SetForm"/>).
+    /// Marks the next set as not having the default encoding for its members (<see cref="SetEncodingField"/>).
     /// </summary>
-    public static ReadOnlySpan<byte> SetFormField => "raft-set-form"u8;
+    public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 
     /// <summary>
     /// A deliberately invalid <see cref="OrderField"/> pair. Nodes of peer protocol 1 do not know
-    /// <see cref="FieldTimesField"/>; this makes them reject the file instead of loading hashes whose fields never
+    /// <see cref="FieldExpiriesField"/>; this makes them reject the file instead of loading hashes whose fields never
     /// expire.
     /// </summary>
-    public static ReadOnlySpan<byte> RefusalOfOldVersions => [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF];
+    public static ReadOnlySpan<byte> OldVersionRejectionMarker => [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF];
 
     public static ReadOnlySpan<byte> UsedMemoryField => "used-mem"u8;
 
@@ -109,7 +109,7 @@ internal static class RdbFile
     }
 
     /// <summary>Writes an auxiliary field without compression, for content that is mostly random.</summary>
-    public static void WriteRandomField(RdbOutput output, ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
+    public static void WriteUncompressedField(RdbOutput output, ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
     {
         output.Byte((byte)RdbOpcode.Aux);
         output.String(name);
@@ -124,7 +124,7 @@ internal static class RdbFile
     }
 
     /// <summary>Whether the name of an auxiliary field occurs anywhere in a file, perhaps as part of a value.</summary>
-    public static bool Mentions(Stream snapshot, ReadOnlySpan<byte> name)
+    public static bool ContainsFieldName(Stream snapshot, ReadOnlySpan<byte> name)
     {
         byte[] buffer = new byte[256 * 1024];
         int kept = 0;

@@ -121,10 +121,10 @@ internal static class RdbFormat
     private const int Redis88 = 14;
 
     /// <summary>Redis 8.6's version, the newest known before <see cref="GroupVersion.Redis88"/>.</summary>
-    private const int NewestBefore = 13;
+    private const int Redis86 = 13;
 
     /// <summary>The newest version that every release accepts in a RESTORE payload.</summary>
-    public const int NewestPayloadOfAll = 12;
+    public const int NewestCommonPayloadVersion = 12;
 
     /// <summary>
     /// Valkey 9.0's version. Valkey skipped ahead after 11, the last version that it shares with Redis. Its files now
@@ -137,7 +137,7 @@ internal static class RdbFormat
         || (version >= 1 && version <= NewestOf(groupVersion));
 
     /// <summary>The newest version of Redis that all members of a group know.</summary>
-    public static int NewestOf(int groupVersion) => groupVersion < GroupVersion.Redis88 ? NewestBefore
+    public static int NewestOf(int groupVersion) => groupVersion < GroupVersion.Redis88 ? Redis86
         : groupVersion < GroupVersion.Redis88Details ? Redis88 : NewestReadable;
 
     /// <summary>Bytes of a DUMP payload after the value: version (2) and checksum (8).</summary>

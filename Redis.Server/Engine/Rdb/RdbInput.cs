@@ -13,7 +13,7 @@ internal sealed class RdbInput
     private const int BufferSize = 128 * 1024;
 
     // The most memory that is allocated for a declared length before its bytes have been read.
-    private const int TrustedLength = 1 << 20;
+    private const int MaxUpfrontAllocation = 1 << 20;
 
     private readonly Stream? _source;
     private readonly byte[] _buffer;
@@ -54,10 +54,10 @@ internal sealed class RdbInput
 
     /// <summary>Validates and loads a listpack from a string that was read.</summary>
     public ListPack LoadPack(byte[] bytes) =>
-        ListPack.TryLoad(bytes, out ListPack pack) ? pack : throw Damaged("Damaged listpack");
+        ListPack.TryLoad(bytes, out ListPack pack) ? pack : throw CorruptionError("Damaged listpack");
 
     /// <summary>Creates a format error that includes the current offset.</summary>
-    public RdbFormatException Damaged(string what) =>
+    public RdbFormatException CorruptionError(string what) =>
         new(string.Create(CultureInfo.InvariantCulture, $"{what}, near byte {Offset}"));
 
     public byte ReadByte()
@@ -117,7 +117,7 @@ internal sealed class RdbInput
         ReadExactly(text);
         return double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double value)
             ? value
-            : throw Damaged("Score is not a number");
+            : throw CorruptionError("Score is not a number");
     }
 
     /// <summary>Reads a length, and throws if it finds a special string encoding instead.</summary>
@@ -125,14 +125,14 @@ internal sealed class RdbInput
     {
         byte first = ReadByte();
         return first >= RdbFormat.EncodedInt8
-            ? throw Damaged("Length expected, found a string's encoding") : ReadLength(first);
+            ? throw CorruptionError("Length expected, found a string's encoding") : ReadLength(first);
     }
 
     /// <summary>Reads an element count, which must fit in an int.</summary>
     public int ReadCount()
     {
         ulong length = ReadLength();
-        return length <= int.MaxValue ? (int)length : throw Damaged($"Impossible number of elements {length}");
+        return length <= int.MaxValue ? (int)length : throw CorruptionError($"Impossible number of elements {length}");
     }
 
     /// <summary>Reads a string into a new array.</summary>
@@ -195,7 +195,7 @@ internal sealed class RdbInput
             case RdbFormat.EncodedInt32:
                 return (int)ReadUInt32LittleEndian();
             default:
-                throw Damaged($"Unknown string encoding 0x{encoding:x2}");
+                throw CorruptionError($"Unknown string encoding 0x{encoding:x2}");
         }
     }
 
@@ -219,19 +219,19 @@ internal sealed class RdbInput
                 ReadExactly(bytes);
                 return BinaryPrimitives.ReadUInt64BigEndian(bytes);
             default:
-                throw Damaged($"Unknown length encoding 0x{first:x2}");
+                throw CorruptionError($"Unknown length encoding 0x{first:x2}");
         }
     }
 
     private int CheckStringLength(ulong length)
-        => length <= (ulong)Array.MaxLength ? (int)length : throw Damaged($"Impossible string length {length}");
+        => length <= (ulong)Array.MaxLength ? (int)length : throw CorruptionError($"Impossible string length {length}");
 
     private byte[] ReadCompressed()
     {
         int compressedLength = CheckStringLength(ReadLength());
         int length = CheckStringLength(ReadLength());
         if ((long)length > ((long)compressedLength + 2) / 3 * Lzf.MaxMatch)
-            throw Damaged($"LZF string of {compressedLength} bytes cannot expand to {length}");
+            throw CorruptionError($"LZF string of {compressedLength} bytes cannot expand to {length}");
 
         ReadOnlySpan<byte> compressed;
         if (compressedLength <= _end - _position)
@@ -253,12 +253,12 @@ internal sealed class RdbInput
         }
 
         byte[] result = GC.AllocateUninitializedArray<byte>(length);
-        return Lzf.TryDecompress(compressed, result) ? result : throw Damaged("Damaged LZF string");
+        return Lzf.TryDecompress(compressed, result) ? result : throw CorruptionError("Damaged LZF string");
     }
 
     private byte[] ReadBytes(int length)
     {
-        byte[] bytes = GC.AllocateUninitializedArray<byte>(Math.Min(length, TrustedLength));
+        byte[] bytes = GC.AllocateUninitializedArray<byte>(Math.Min(length, MaxUpfrontAllocation));
         ReadExactly(bytes);
         int filled = bytes.Length;
         while (filled < length)
@@ -276,7 +276,7 @@ internal sealed class RdbInput
         _ = TakeChecksum();
         int count = _source?.Read(_buffer, 0, _buffer.Length) ?? 0;
         if (count <= 0)
-            throw Damaged("Unexpected end");
+            throw CorruptionError("Unexpected end");
 
         _bufferOffset += _position;
         _position = 0;

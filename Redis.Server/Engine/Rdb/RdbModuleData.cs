@@ -48,7 +48,7 @@ internal static class RdbModuleData
                     input.SkipString();
                     break;
                 default:
-                    throw input.Damaged($"Unknown kind {kind} of a module's data");
+                    throw input.CorruptionError($"Unknown kind {kind} of a module's data");
             }
         }
     }

@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// Receives the full chunks of an <see cref="RdbOutput"/> and takes ownership of their pooled arrays.
 /// </summary>
-internal interface IRdbChunks
+internal interface IRdbChunkSink
 {
     void Add(byte[] chunk, int length);
 }
@@ -18,17 +18,17 @@ internal interface IRdbChunks
 internal sealed class RdbOutput : IDisposable
 {
     private const int InitialCapacity = 4096;
-    private const int ShortestCompressed = 21;
+    private const int MinCompressedLength = 21;
 
     // Longer strings are not compressed, because the result must be buffered whole before its length can be written.
-    private const int LongestCompressed = 16 << 20;
+    private const int MaxCompressedLength = 16 << 20;
 
-    private readonly IRdbChunks? _receiver;
+    private readonly IRdbChunkSink? _receiver;
     private readonly int _chunkSize;
     private readonly Lzf? _compressor;
     private byte[] _buffer;
     private int _length;
-    private long _passed;
+    private long _emittedBytes;
 
     /// <summary>Keeps everything in memory.</summary>
     public RdbOutput(bool compress)
@@ -38,7 +38,7 @@ internal sealed class RdbOutput : IDisposable
     }
 
     /// <summary>Hands every <paramref name="chunkSize"/> bytes to <paramref name="receiver"/>.</summary>
-    public RdbOutput(bool compress, IRdbChunks receiver, int chunkSize)
+    public RdbOutput(bool compress, IRdbChunkSink receiver, int chunkSize)
     {
         _compressor = compress ? new Lzf() : null;
         _receiver = receiver;
@@ -50,12 +50,12 @@ internal sealed class RdbOutput : IDisposable
     public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, _length);
 
     /// <summary>Bytes written since the start.</summary>
-    public long Count => _passed + _length;
+    public long Count => _emittedBytes + _length;
 
     /// <summary>Discards the buffered bytes, to start another payload.</summary>
     public void Clear()
     {
-        _passed += _length;
+        _emittedBytes += _length;
         _length = 0;
     }
 
@@ -75,7 +75,7 @@ internal sealed class RdbOutput : IDisposable
     public void Flush()
     {
         if (_receiver is not null && _length > 0)
-            PassOn();
+            EmitChunk();
     }
 
     public void Dispose()
@@ -156,7 +156,7 @@ internal sealed class RdbOutput : IDisposable
             return;
         }
 
-        if (_compressor is not null && value.Length is >= ShortestCompressed and <= LongestCompressed
+        if (_compressor is not null && value.Length is >= MinCompressedLength and <= MaxCompressedLength
             && TryCompressed(value))
         {
             return;
@@ -251,7 +251,7 @@ internal sealed class RdbOutput : IDisposable
         if (_buffer.Length - _length < count)
         {
             if (_receiver is not null)
-                PassOn();
+                EmitChunk();
             else
                 Grow(count);
         }
@@ -259,11 +259,11 @@ internal sealed class RdbOutput : IDisposable
         return _buffer.AsSpan(_length);
     }
 
-    private void PassOn()
+    private void EmitChunk()
     {
         byte[] full = _buffer;
         int length = _length;
-        _passed += length;
+        _emittedBytes += length;
         _length = 0;
         _buffer = BufferPool.Rent(_chunkSize);
         _receiver!.Add(full, length);

@@ -11,7 +11,7 @@ namespace Redis.Server.Engine;
 internal sealed class RdbReader
 {
     // The minimum bytes per key: a type, an empty name and an empty value.
-    private const int ShortestKey = 3;
+    private const int MinKeyBytes = 3;
 
     // The name of the module data in RedisRaft's snapshots. It holds that cluster's members and log position, which do
     // not apply to this one.
@@ -20,21 +20,21 @@ internal sealed class RdbReader
     private readonly RdbInput _input;
     private readonly RdbValueReader _values;
     private readonly List<LoadedDatabase> _databases = [];
-    private readonly FieldTimes _fieldTimes = new();
-    private readonly ActiveTimes _activeTimes = new();
-    private readonly SetForm _setForm = new();
+    private readonly HashFieldExpiries _fieldTimes = new();
+    private readonly ConsumerActiveTimes _activeTimes = new();
+    private readonly SetEncodingField _setForm = new();
     private readonly StreamSupplement _streamSupplement = new();
     private long _keysRead;
     private long _usedMemory;
     private ulong _database;
-    private long _mostKeys;
+    private long _maxKeys;
     private Databases? _target;
     private int _version;
 
     public RdbReader(Stream source, DataOptions options)
     {
         _input = new RdbInput(source);
-        _mostKeys = source.CanSeek ? source.Length / ShortestKey : 0;
+        _maxKeys = source.CanSeek ? source.Length / MinKeyBytes : 0;
         _values = new RdbValueReader(options);
     }
 
@@ -79,7 +79,7 @@ internal sealed class RdbReader
 
     /// <summary>Reads the auxiliary fields and function libraries at the start of the file.</summary>
     /// <returns>Whether more follows, which in a file of this server means that it has keys.</returns>
-    public bool ReadStart()
+    public bool ReadPreamble()
     {
         ReadMagic();
         byte opcode = _input.ReadByte();
@@ -106,7 +106,7 @@ internal sealed class RdbReader
                     ReadChecksum();
                     keys.Finish();
                     foreach (LoadedDatabase database in KeepsKeys ? _databases : [])
-                        database.PutInOrder();
+                        database.RestoreOrder();
                     return;
                 case RdbOpcode.ResizeDb:
                     Reserve(_input.ReadLength());
@@ -179,14 +179,14 @@ internal sealed class RdbReader
                 throw new RdbUnsupportedException("It has functions in the form of a release candidate of Redis 7.0");
             case RdbOpcode.SlotImport when _version >= RdbFormat.Valkey:
                 throw new RdbUnsupportedException("It has slots that are on their way from another node: save it again when they have arrived");
-            case RdbOpcode.SlotImport when _values.NamesUnsupported(sinceVersion: 12):
+            case RdbOpcode.SlotImport when _values.MayNameUnsupportedFeature(sinceVersion: 12):
                 throw new RdbUnsupportedException(
                     "It has keys with metadata of a module, and this server has no modules");
-            case RdbOpcode.HashTemplate when _values.NamesUnsupported(sinceVersion: 15):
+            case RdbOpcode.HashTemplate when _values.MayNameUnsupportedFeature(sinceVersion: 15):
                 throw new RdbUnsupportedException(
                     "It has hash templates of Redis 8.10, which this server does not have");
             default:
-                throw RdbFormat.IsKnown(_version, GroupVersion) ? _input.Damaged($"Unknown record {(byte)opcode}")
+                throw RdbFormat.IsKnown(_version, GroupVersion) ? _input.CorruptionError($"Unknown record {(byte)opcode}")
                     : new RdbUnsupportedException($"It has a record {(byte)opcode} of RDB version {_version}, which this server does not know");
         }
     }
@@ -203,13 +203,13 @@ internal sealed class RdbReader
     }
 
     /// <summary>Creates the error for a duplicate key.</summary>
-    internal static RdbFormatException Twice(byte[] key) => new($"Key '{Printable(key)}' is there twice");
+    internal static RdbFormatException DuplicateKeyError(byte[] key) => new($"Key '{Printable(key)}' is there twice");
 
     private void ReadField()
     {
         byte[] name = _input.ReadString();
         byte[] value = _input.ReadString();
-        if (name.AsSpan().SequenceEqual(RdbFile.FieldTimesField))
+        if (name.AsSpan().SequenceEqual(RdbFile.FieldExpiriesField))
         {
             _fieldTimes.Read(value);
             return;
@@ -227,7 +227,7 @@ internal sealed class RdbReader
             return;
         }
 
-        if (name.AsSpan().SequenceEqual(RdbFile.SetFormField))
+        if (name.AsSpan().SequenceEqual(RdbFile.SetEncodingFieldName))
         {
             _setForm.Read();
             return;
@@ -235,11 +235,11 @@ internal sealed class RdbReader
 
         if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
         {
-            if (value.AsSpan().SequenceEqual(RdbFile.RefusalOfOldVersions))
+            if (value.AsSpan().SequenceEqual(RdbFile.OldVersionRejectionMarker))
                 return;
             for (ReadOnlySpan<byte> pairs = _target is null ? default : value; pairs.Length >= 8; pairs = pairs[8..])
             {
-                Current().NoteOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
+                Current().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
                     BinaryPrimitives.ReadInt32LittleEndian(pairs[4..]));
             }
 
@@ -271,10 +271,10 @@ internal sealed class RdbReader
         try
         {
             value = _values.Read(_input, type);
-            _fieldTimes.GiveTo(value);
-            _streamSupplement.GiveTo(value);
-            _activeTimes.GiveTo(value);
-            _setForm.GiveTo(value);
+            _fieldTimes.ApplyTo(value);
+            _streamSupplement.ApplyTo(value);
+            _activeTimes.ApplyTo(value);
+            _setForm.ApplyTo(value);
         }
         catch (RdbUnsupportedException e)
         {
@@ -301,7 +301,7 @@ internal sealed class RdbReader
         ulong stored = (ulong)_input.ReadInt64LittleEndian();
         // A checksum of 0 means that the file was written with rdbchecksum no.
         if (stored != 0 && stored != computed)
-            throw _input.Damaged($"Wrong checksum: the file says {stored:x16}, its bytes give {computed:x16}");
+            throw _input.CorruptionError($"Wrong checksum: the file says {stored:x16}, its bytes give {computed:x16}");
     }
 
     /// <summary>Presizes the current database. The declared key count is capped at what the file could hold.</summary>
@@ -309,8 +309,8 @@ internal sealed class RdbReader
     {
         if (claimed == 0 || !KeepsKeys)
             return;
-        int keys = (int)Math.Min(claimed, (ulong)Math.Min(_mostKeys, int.MaxValue));
-        _mostKeys -= keys;
+        int keys = (int)Math.Min(claimed, (ulong)Math.Min(_maxKeys, int.MaxValue));
+        _maxKeys -= keys;
         Current().Reserve(keys);
     }
 

@@ -38,7 +38,7 @@ internal sealed class RdbValueReader(DataOptions options)
     {
         // From type 22 on, Valkey's type numbers differ in meaning from Redis's.
         RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => ValueOf(_hashes.Read(input, type, Origin)),
-        > RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => throw Unknown(input, type),
+        > RdbType.HashMetadataPreRelease when Version >= RdbFormat.Valkey => throw UnknownTypeError(input, type),
         RdbType.String => RedisValue.FromArray(input.ReadString()),
         RdbType.List or RdbType.ListZipList or RdbType.ListQuickList or RdbType.ListQuickList2 =>
             ValueOf(_lists.Read(input, type)),
@@ -56,18 +56,18 @@ internal sealed class RdbValueReader(DataOptions options)
         RdbType.HashMetadataPreRelease or RdbType.HashListPackExpiryPreRelease =>
             throw new RdbUnsupportedException(
                 "a hash in the form of a release candidate of Redis 7.4, which this server cannot read"),
-        RdbType.Array when NamesUnsupported(sinceVersion: 14) =>
+        RdbType.Array when MayNameUnsupportedFeature(sinceVersion: 14) =>
             throw new RdbUnsupportedException("an array of Redis 8.8, which this server does not have"),
-        >= RdbType.FirstHashTemplate and <= RdbType.LastHashTemplate when NamesUnsupported(sinceVersion: 15) =>
+        >= RdbType.FirstHashTemplate and <= RdbType.LastHashTemplate when MayNameUnsupportedFeature(sinceVersion: 15) =>
             throw new RdbUnsupportedException("a hash with a template of Redis 8.10, which this server does not have"),
-        _ => throw Unknown(input, type),
+        _ => throw UnknownTypeError(input, type),
     };
 
     /// <summary>
     /// Whether the error for an unsupported feature of an RDB version may name that feature. The text can become
     /// replicated state, so it depends on the group version.
     /// </summary>
-    public bool NamesUnsupported(int sinceVersion) =>
+    public bool MayNameUnsupportedFeature(int sinceVersion) =>
         Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Engine.GroupVersion.Redis88Details;
 
     private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
@@ -76,8 +76,8 @@ internal sealed class RdbValueReader(DataOptions options)
     /// Creates the error for an unknown type. Files of newer versions are read until one occurs, because existing types
     /// never change.
     /// </summary>
-    private RdbFormatException Unknown(RdbInput input, RdbType type) =>
+    private RdbFormatException UnknownTypeError(RdbInput input, RdbType type) =>
         RdbFormat.IsKnown(Version, GroupVersion)
-        ? input.Damaged($"Unknown value type {(byte)type}")
+        ? input.CorruptionError($"Unknown value type {(byte)type}")
         : new RdbUnsupportedException($"of type {(byte)type} of RDB version {Version}, which this server does not know");
 }

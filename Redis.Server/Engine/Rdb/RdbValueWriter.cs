@@ -12,7 +12,7 @@ internal sealed class RdbValueWriter(RdbDialect dialect)
 
     /// <summary>The type byte of a value.</summary>
     public RdbType TypeOf(in RedisValue value) =>
-        value.Object is { } collection ? collection.Forms.RdbTypeOf(collection, dialect) : RdbType.String;
+        value.Object is { } collection ? collection.Serializer.RdbTypeOf(collection, dialect) : RdbType.String;
 
     /// <summary>Writes a whole value.</summary>
     public void Write(in RedisValue value, RdbOutput output)
@@ -28,7 +28,7 @@ internal sealed class RdbValueWriter(RdbDialect dialect)
     {
         _parts = null;
         if (value.Object is { } collection)
-            _parts = collection.Forms.WriteRdb(collection, dialect, output)?.GetEnumerator();
+            _parts = collection.Serializer.WriteRdb(collection, dialect, output)?.GetEnumerator();
         else if (value.IsInteger && value.TryGetInteger(out long integer))
             output.IntegerString(integer);
         else

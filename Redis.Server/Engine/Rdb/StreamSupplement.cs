@@ -7,18 +7,18 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class StreamSupplement
 {
-    private byte[]? _read;
+    private byte[]? _pending;
 
     /// <summary>
     /// Whether a placeholder consumer with an empty name must be written, because Redis 7.0's format requires an owner
     /// for every pending entry.
     /// </summary>
-    public static bool NeedsOwner(StreamGroup group) => group.GivenBackCount > 0 && group.FindConsumer(default) is null;
+    public static bool NeedsPlaceholderConsumer(StreamGroup group) => group.ReleasedCount > 0 && group.FindConsumer(default) is null;
 
     /// <summary>Writes the field if the stream needs one. Call it before writing the key.</summary>
     public static void Write(StreamValue stream, RdbOutput output)
     {
-        StreamGroup[] groups = [.. stream.Groups.Where(static group => group.GivenBackCount > 0)];
+        StreamGroup[] groups = [.. stream.Groups.Where(static group => group.ReleasedCount > 0)];
         if (groups.Length == 0 && stream.Producers is null)
             return;
         using RdbOutput field = new(compress: false);
@@ -26,9 +26,9 @@ internal sealed class StreamSupplement
         foreach (StreamGroup group in groups)
         {
             field.String(group.Name);
-            field.Byte((byte)(NeedsOwner(group) ? 1 : 0));
-            field.Length((ulong)group.GivenBackCount);
-            foreach (StreamId id in group.GivenBack())
+            field.Byte((byte)(NeedsPlaceholderConsumer(group) ? 1 : 0));
+            field.Length((ulong)group.ReleasedCount);
+            foreach (StreamId id in group.GetReleased())
                 StreamRdb.WriteRaw(field, id);
         }
 
@@ -39,28 +39,28 @@ internal sealed class StreamSupplement
     }
 
     /// <summary>Holds the field's content until the next value has been read.</summary>
-    public void Read(byte[] field) => _read = field;
+    public void Read(byte[] field) => _pending = field;
 
     /// <summary>Applies the pending field, if any, to the stream that was just read.</summary>
-    public void GiveTo(in RedisValue value)
+    public void ApplyTo(in RedisValue value)
     {
-        if (_read is null)
+        if (_pending is null)
             return;
         StreamValue stream = value.Object as StreamValue
             ?? throw new RdbFormatException("What belongs to a stream stands before another value");
-        RdbInput input = new(_read, _read.Length);
-        _read = null;
+        RdbInput input = new(_pending, _pending.Length);
+        _pending = null;
         for (ulong groups = input.ReadLength(); groups > 0; groups--)
         {
             StreamGroup group = stream.FindGroup(input.ReadString())
-                ?? throw input.Damaged("Entries were given back to a group that the stream does not have");
+                ?? throw input.CorruptionError("Entries were given back to a group that the stream does not have");
             bool isMadeUp = input.ReadByte() == 1;
             for (ulong ids = input.ReadLength(); ids > 0; ids--)
             {
                 StreamId id = StreamRdb.ReadRaw(input);
                 if (!group.TryFindPending(id, out PendingEntry pending))
-                    throw input.Damaged("An entry that was given back is not pending");
-                group.GiveBack(id, pending.DeliveryCount);
+                    throw input.CorruptionError("An entry that was given back is not pending");
+                group.ReleaseEntry(id, pending.DeliveryCount);
             }
 
             if (isMadeUp && group.FindConsumer(default) is { } owner)
@@ -68,6 +68,6 @@ internal sealed class StreamSupplement
         }
 
         if (input.ReadByte() == 1)
-            StreamRdb.ReadProducers(input, stream.MakeProducers());
+            StreamRdb.ReadProducers(input, stream.GetOrCreateProducers());
     }
 }

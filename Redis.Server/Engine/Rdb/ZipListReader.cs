@@ -36,7 +36,7 @@ internal sealed class ZipListReader : PackedReader
     protected override void ReadHeader()
     {
         if (Blob.Length < HeaderLength + 1 || BinaryPrimitives.ReadUInt32LittleEndian(Blob) != (uint)Blob.Length)
-            throw Damaged("wrong total length");
+            throw CorruptionError("wrong total length");
 
         Position = HeaderLength;
     }
@@ -61,7 +61,7 @@ internal sealed class ZipListReader : PackedReader
             0xF0 => IntegerDigits(3),
             0xFE => IntegerDigits(1),
             > 0xF0 and < 0xFE => Digits((encoding & 0x0F) - 1),
-            _ => throw Damaged("unknown encoding"),
+            _ => throw CorruptionError("unknown encoding"),
         };
     }
 }

@@ -28,7 +28,7 @@ internal sealed class ZipMapReader : PackedReader
         }
 
         if (first == End)
-            throw Damaged("a key without value");
+            throw CorruptionError("a key without value");
 
         uint length = first == LongLength ? BinaryPrimitives.ReadUInt32LittleEndian(Take(4)) : first;
         int unused = _isValue ? Take(1)[0] : 0;

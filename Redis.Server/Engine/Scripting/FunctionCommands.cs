@@ -5,7 +5,7 @@ namespace Redis.Server.Engine.Scripting;
 /// <summary>Implements FCALL, FCALL_RO and the FUNCTION subcommands.</summary>
 internal static class FunctionCommands
 {
-    private const CommandFlags Changes = CommandFlags.NoScript | CommandFlags.Write;
+    private const CommandFlags WriteFlags = CommandFlags.NoScript | CommandFlags.Write;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -13,21 +13,21 @@ internal static class FunctionCommands
             static (context, args) => Call(context, args, isReadOnly: false),
             static (scripts, args) => scripts.Libraries.Find(args[1]) is { } found
                 && (found.Function.Flags & ScriptFlags.NoWrites) != 0,
-            KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update) { IsReadByState = true },
+            KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update) { IsReadStateDependent = true },
         new ScriptCommand("fcall_ro", CommandFlags.ReadOnly,
             static (context, args) => Call(context, args, isReadOnly: true), static (_, _) => true,
             KeyFlags.ReadOnly | KeyFlags.Access),
         new("function", -2, CommandFlags.None, AclCategories.None,
         [
-            new("delete", 3, Changes, AclCategories.Scripting, Delete) { IsForAllGroups = true },
+            new("delete", 3, WriteFlags, AclCategories.Scripting, Delete) { IsForAllGroups = true },
             new("dump", 2, CommandFlags.NoScript, AclCategories.Scripting, Dump),
-            new("flush", -2, Changes, AclCategories.Scripting, Flush) { IsForAllGroups = true },
+            new("flush", -2, WriteFlags, AclCategories.Scripting, Flush) { IsForAllGroups = true },
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Scripting,
                 static (context, _) => HelpReply.Write(context.Reply, "FUNCTION")),
             new("kill", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Kill),
             new("list", -2, CommandFlags.NoScript, AclCategories.Scripting, List),
-            new("load", -3, Changes | CommandFlags.DenyOom, AclCategories.Scripting, Load) { IsForAllGroups = true },
-            new("restore", -3, Changes | CommandFlags.DenyOom, AclCategories.Scripting, Restore)
+            new("load", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Load) { IsForAllGroups = true },
+            new("restore", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Restore)
                 { IsForAllGroups = true },
             new("stats", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Stats),
         ]),
@@ -41,7 +41,7 @@ internal static class FunctionCommands
             return;
         }
 
-        if (!ScriptCommands.TryKeyCount(context, args, "ERR Bad number of keys provided"u8, out int keys))
+        if (!ScriptCommands.TryParseKeyCount(context, args, "ERR Bad number of keys provided"u8, out int keys))
             return;
         if (ScriptCommands.Admit(context, found.Function.Flags, isDeclared: true, isReadOnly) is not { } run)
             return;
@@ -66,14 +66,14 @@ internal static class FunctionCommands
         }
 
         byte[] code = args[args.Count - 1].ToArray();
-        if (!replaces && IsThereAlready(context, code) is { } same)
+        if (!replaces && FindPropagatedLibrary(context, code) is { } same)
         {
             context.Reply.BulkString(Encoding.Latin1.GetBytes(same.Name));
         }
         else if (context.Scripts.Libraries.Load(code, replaces, out string error) is { } library)
         {
             context.Reply.BulkString(Encoding.Latin1.GetBytes(library.Name));
-            Changed(context, library.Name);
+            NotifyChanged(context, library.Name);
         }
         else
         {
@@ -85,11 +85,11 @@ internal static class FunctionCommands
     /// Returns the library with this code if another shard group has already propagated it here (<c>CommonItems</c>).
     /// Cluster clients load a library into every group, and that load must not fail with "already exists".
     /// </summary>
-    private static FunctionLibrary? IsThereAlready(CommandContext context, byte[] code) =>
+    private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code) =>
         context.Scripts.Libraries.Find(code) is { } same
             && context.Common?.IsDoneAlready(CommonKind.Library, same.Name) == true ? same : null;
 
-    private static void Changed(CommandContext context, params IEnumerable<string> libraries)
+    private static void NotifyChanged(CommandContext context, params IEnumerable<string> libraries)
     {
         foreach (string name in libraries)
             context.Common?.Changed(CommonKind.Library, name);
@@ -101,7 +101,7 @@ internal static class FunctionCommands
         if (context.Scripts.Libraries.Delete(name))
         {
             context.Reply.Ok();
-            Changed(context, name);
+            NotifyChanged(context, name);
         }
         else if (context.Common?.IsDoneAlready(CommonKind.Library, name) == true)
         {
@@ -127,10 +127,10 @@ internal static class FunctionCommands
             return;
         }
 
-        string[] before = NamesIn(context);
+        string[] before = LibraryNames(context);
         context.Scripts.Libraries.Clear();
         context.Reply.Ok();
-        Changed(context, before);
+        NotifyChanged(context, before);
     }
 
     private static void Dump(CommandContext context, CommandArgs args)
@@ -154,10 +154,10 @@ internal static class FunctionCommands
             return;
         }
 
-        string[] before = flushes ? NamesIn(context) : [];
+        string[] before = flushes ? LibraryNames(context) : [];
         bool isReadable = FunctionPayload.TryRead(args[2], context, out List<byte[]> codes, out string error);
         if (isReadable && !flushes && !replaces)
-            codes.RemoveAll(code => IsThereAlready(context, code) is not null);
+            codes.RemoveAll(code => FindPropagatedLibrary(context, code) is not null);
 
         if (!isReadable || !context.Scripts.Libraries.TryRestore(codes, flushes, replaces, out error))
         {
@@ -166,11 +166,11 @@ internal static class FunctionCommands
         }
 
         context.Reply.Ok();
-        Changed(context, before.Union(
+        NotifyChanged(context, before.Union(
             codes.Select(code => context.Scripts.Libraries.Find(code)?.Name).OfType<string>()));
     }
 
-    private static string[] NamesIn(CommandContext context) =>
+    private static string[] LibraryNames(CommandContext context) =>
         [.. context.Scripts.Libraries.All.Select(library => library.Name)];
 
     private static void WrongArguments(CommandContext context, CommandArgs args) =>
@@ -178,12 +178,12 @@ internal static class FunctionCommands
             "'. Try FUNCTION HELP."u8);
 
     private static void Kill(CommandContext context, CommandArgs args) =>
-        context.Scripts.Watch.Kill(context.Reply, isFunction: true);
+        context.Scripts.Monitor.Kill(context.Reply, isFunction: true);
 
     private static void Stats(CommandContext context, CommandArgs args)
     {
         RespWriter reply = context.Reply;
-        if (context.Scripts.Watch is { IsFunction: false, BusyError: { } busy })
+        if (context.Scripts.Monitor is { IsFunction: false, BusyError: { } busy })
         {
             reply.Raw(busy);
             return;
@@ -191,7 +191,7 @@ internal static class FunctionCommands
 
         reply.MapHeader(2);
         reply.BulkString("running_script"u8);
-        context.Scripts.Watch.WriteRunning(reply);
+        context.Scripts.Monitor.WriteRunning(reply);
         reply.BulkString("engines"u8);
         reply.MapHeader(1);
         reply.BulkString("LUA"u8);

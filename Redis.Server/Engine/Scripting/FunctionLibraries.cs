@@ -31,8 +31,8 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
 
     // Shared code is compiled into every part that uses it, so a library's cached parts are limited to this multiple of
     // its source size.
-    private const int PartsByCode = 4;
-    private const int LeastPartBytes = 1 << 20;
+    private const int PartCacheSizeFactor = 4;
+    private const int MinPartCacheBytes = 1 << 20;
 
     private readonly SortedDictionary<string, FunctionLibrary> _libraries = new(StringComparer.Ordinal);
     // Function names are case-insensitive, as in Redis.
@@ -70,7 +70,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         part = library.Compiled;
         if (LibraryPart.Of(Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart)), function) is { } code)
         {
-            if (library.PartBytes > Math.Max(LeastPartBytes, PartsByCode * (long)library.Code.Length))
+            if (library.PartBytes > Math.Max(MinPartCacheBytes, PartCacheSizeFactor * (long)library.Code.Length))
                 ReleaseParts(library);
             part = engine().CompileLibrary(Encoding.Latin1.GetBytes(code), out _) ?? part;
             library.PartBytes += code.Count(static letter => letter > ' ');
@@ -87,13 +87,13 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     /// <param name="code">The source, including the shebang line.</param>
     /// <param name="replaces">Whether to replace an existing library of the same name.</param>
     /// <param name="error">The error reply, if loading failed.</param>
-    /// <param name="rival">The library that already defines one of the functions, if that caused the failure.</param>
-    public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? rival) =>
-        Load(code, replaces, isRequested: true, out error, out rival);
+    /// <param name="conflictingLibrary">The library that already defines one of the functions, if that caused the failure.</param>
+    public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? conflictingLibrary) =>
+        Load(code, replaces, isRequested: true, out error, out conflictingLibrary);
 
-    private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error, out string? rival)
+    private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error, out string? conflictingLibrary)
     {
-        rival = null;
+        conflictingLibrary = null;
         if (!LibraryHeader.TryRead(code, out string name, out int codeStart, out error))
             return null;
         _libraries.TryGetValue(name, out FunctionLibrary? old);
@@ -110,7 +110,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
                 && other.Library != old) is { } taken)
         {
             error = $"ERR Function {taken.Name} already exists";
-            rival = _functions[taken.Name].Library.Name;
+            conflictingLibrary = _functions[taken.Name].Library.Name;
             engine().Release(library.Compiled);
             return null;
         }
@@ -128,7 +128,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         foreach (RegisteredFunction function in library.Functions)
             _functions.TryRemove(function.Name, out _);
         Release(library);
-        Note(library, -1);
+        UpdateTotals(library, -1);
         return true;
     }
 
@@ -197,7 +197,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         library.PartBytes = 0;
     }
 
-    private void Note(FunctionLibrary library, int sign)
+    private void UpdateTotals(FunctionLibrary library, int sign)
     {
         Volatile.Write(ref _count, _count + sign);
         Volatile.Write(ref _bytes,
@@ -206,7 +206,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
 
     private void Add(FunctionLibrary library)
     {
-        Note(library, 1);
+        UpdateTotals(library, 1);
         _libraries.Add(library.Name, library);
         foreach (RegisteredFunction function in library.Functions)
             _functions[function.Name] = (library, function);

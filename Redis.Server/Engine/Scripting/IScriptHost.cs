@@ -10,12 +10,12 @@ internal interface IScriptHost
     long Milliseconds { get; }
 
     /// <summary>Whether this node is the leader. Only the leader can kill a replicated script.</summary>
-    bool Leads { get; }
+    bool IsLeader { get; }
 
     /// <summary>Blocks until the log decides whether the paused script may continue.</summary>
     /// <param name="entry">The index of the log entry that runs the script.</param>
     /// <param name="number">The sequence number of this decision within the entry.</param>
-    ScriptVerdict AskVerdict(long entry, int number);
+    ScriptVerdict WaitForVerdict(long entry, int number);
 
     /// <summary>
     /// Blocks until the log supplies the leader's reply to a node-local command, so that the script sees the same reply
@@ -25,13 +25,13 @@ internal interface IScriptHost
     /// <param name="number">The sequence number of this decision within the entry.</param>
     /// <param name="own">This node's reply, which is proposed if the node is the leader.</param>
     /// <returns>The leader's reply, or null if the script has been abandoned.</returns>
-    byte[]? AskReply(long entry, int number, byte[] own);
+    byte[]? WaitForLeaderReply(long entry, int number, byte[] own);
 
     /// <summary>
     /// Serves other clients while the script runs. <paramref name="isFirst"/> is true on the first call for a script.
     /// </summary>
-    void ServeOthers(bool isFirst);
+    void ServeOtherClients(bool isFirst);
 
     /// <summary>Returns the name and arguments of the command that started the script.</summary>
-    IReadOnlyList<byte[]> CommandWords();
+    IReadOnlyList<byte[]> GetCommandArguments();
 }

@@ -10,9 +10,9 @@ internal static class LibraryHeader
         error = "";
         List<string> words = [];
         codeStart = -1;
-        if (!ScriptHeader.Begins(code))
+        if (!ScriptHeader.HasShebang(code))
             error = "ERR Missing library metadata";
-        else if (!ScriptHeader.TryWords(code, out codeStart, out words))
+        else if (!ScriptHeader.TrySplitShebang(code, out codeStart, out words))
             error = "ERR Invalid library metadata";
         if (error.Length > 0)
             return false;

@@ -11,19 +11,19 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     private const int MaxDepth = 2000;
 
     // Limits how often MaxDepth may be hit. Otherwise a table that contains itself twice is written 2^2000 times.
-    private const int MostTooDeep = 10_000;
-    private const int LongestReply = 512 << 20;
+    private const int MaxDepthErrors = 10_000;
+    private const int MaxReplyLength = 512 << 20;
 
     private readonly int _start = reply.Length;
-    private int _tooDeep;
+    private int _depthErrors;
 
-    private bool IsFull => reply.IsCutOff || _tooDeep > MostTooDeep || reply.Length - _start > LongestReply;
+    private bool IsFull => reply.IsDropped || _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength;
 
     /// <summary>Writes the value on top of the stack and pops it.</summary>
     public void Write()
     {
         Write(0);
-        if (!IsFull || reply.IsCutOff)
+        if (!IsFull || reply.IsDropped)
             return;
         reply.Truncate(_start);
         reply.Error("ERR the reply of the script contains itself or is too large"u8);
@@ -39,7 +39,7 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
 
         if (depth > MaxDepth || !lua.TryReserve(4))
         {
-            _tooDeep++;
+            _depthErrors++;
             reply.Error("ERR reached lua stack limit"u8);
             lua.Pop();
             return;
@@ -84,20 +84,20 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     /// </summary>
     private bool TryWriteSpecial(int depth)
     {
-        if (HasField("err"u8, LuaType.String))
+        if (TryPushField("err"u8, LuaType.String))
             WriteError();
-        else if (HasField("ok"u8, LuaType.String))
-            reply.SimpleString(WithoutLineEnds(BeforeZero(lua.Bytes(-1))));
-        else if (HasField("double"u8, LuaType.Number))
+        else if (TryPushField("ok"u8, LuaType.String))
+            reply.SimpleString(WithoutLineEnds(TruncateAtNul(lua.Bytes(-1))));
+        else if (TryPushField("double"u8, LuaType.Number))
             WriteDouble(lua.Number(-1));
-        else if (HasField("map"u8, LuaType.Table))
+        else if (TryPushField("map"u8, LuaType.Table))
             WriteMap(depth);
-        else if (HasField("set"u8, LuaType.Table))
+        else if (TryPushField("set"u8, LuaType.Table))
             WriteSet(depth);
-        else if (HasField("big_number"u8, LuaType.String))
+        else if (TryPushField("big_number"u8, LuaType.String))
             reply.BigNumber(WithoutLineEnds(lua.Bytes(-1)));
         else
-            return HasField("verbatim_string"u8, LuaType.Table) && TryWriteVerbatim();
+            return TryPushField("verbatim_string"u8, LuaType.Table) && TryWriteVerbatim();
         return true;
     }
 
@@ -110,17 +110,17 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
         bool isCounted = lua.GetField(-2, "ignore_error_stats_update"u8) == LuaType.Boolean && lua.IsTrue(-1);
         lua.Pop();
         if (isCounted)
-            reply.RepeatError(BeforeZero(lua.Bytes(-1)));
+            reply.RepeatError(TruncateAtNul(lua.Bytes(-1)));
         else
-            reply.Error(BeforeZero(lua.Bytes(-1)));
+            reply.Error(TruncateAtNul(lua.Bytes(-1)));
     }
 
     /// <summary>Truncates the text at its first NUL byte, as Redis's C code does.</summary>
-    public static ReadOnlySpan<byte> BeforeZero(ReadOnlySpan<byte> text) =>
+    public static ReadOnlySpan<byte> TruncateAtNul(ReadOnlySpan<byte> text) =>
         text.IndexOf((byte)0) is >= 0 and int end ? text[..end] : text;
 
     /// <summary>Pushes a field of the table on top of the stack if the field has the given type.</summary>
-    private bool HasField(ReadOnlySpan<byte> name, LuaType type)
+    private bool TryPushField(ReadOnlySpan<byte> name, LuaType type)
     {
         if (lua.GetField(-1, name) == type)
             return true;
@@ -207,7 +207,7 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     /// <summary>Writes a double. Redis 7.0 prints NaN with its sign, which is usually negative on x86.</summary>
     private void WriteDouble(double value)
     {
-        if (double.IsNaN(value) && reply.Speaks70)
+        if (double.IsNaN(value) && reply.UsesRedis70Format)
             reply.DoubleText("-nan"u8);
         else
             reply.Double(value);

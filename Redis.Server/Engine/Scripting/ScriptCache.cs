@@ -7,7 +7,7 @@ namespace Redis.Server.Engine.Scripting;
 /// <summary>A script in the script cache.</summary>
 internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
 {
-    private bool _isGone;
+    private bool _isRemoved;
 
     public string Sha => sha;
 
@@ -19,17 +19,17 @@ internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
     public int? Compiled { get; set; }
 
     /// <summary>Whether static analysis shows that the script calls no write command. Set on compilation.</summary>
-    public bool OnlyReads { get; set; }
+    public bool IsInferredReadOnly { get; set; }
 
     /// <summary>Whether the script has been removed from the cache. Thread-safe.</summary>
-    public bool IsGone
+    public bool IsRemoved
     {
-        get => Volatile.Read(ref _isGone);
-        set => Volatile.Write(ref _isGone, value);
+        get => Volatile.Read(ref _isRemoved);
+        set => Volatile.Write(ref _isRemoved, value);
     }
 
     /// <summary>The script's node in the LRU list of EVAL scripts, or null if it is never evicted.</summary>
-    public LinkedListNode<CachedScript>? Place { get; set; }
+    public LinkedListNode<CachedScript>? LruNode { get; set; }
 
     /// <summary>The value of the cache's use counter when the script was last used.</summary>
     public long LastUse { get; set; }
@@ -45,10 +45,10 @@ internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
 internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
 {
     /// <summary>The length of a SHA-1 digest in hexadecimal digits.</summary>
-    public const int NameLength = 40;
+    public const int DigestLength = 40;
 
     /// <summary>The maximum number of EVAL scripts in the cache.</summary>
-    public const int MostRecent = 500;
+    public const int MaxEvalScripts = 500;
 
     private const string Field = "raft-script";
     private const string RecentField = "raft-eval-script";
@@ -57,13 +57,13 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     private const int EntryBytes = 240;
 
     private readonly ConcurrentDictionary<string, CachedScript> _scripts = new();
-    private readonly LinkedList<CachedScript> _recent = new(); // least recently used first
+    private readonly LinkedList<CachedScript> _lru = new(); // least recently used first
     private long _bytes;
     private long _evicted;
     private long _uses;
-    private readonly CachedScript?[] _called = new CachedScript?[64]; // lookup cache of FindText
+    private readonly CachedScript?[] _lookupCache = new CachedScript?[64]; // lookup cache of FindText
 
-    public bool IsContent => true;
+    public bool IsUserData => true;
 
     /// <summary>The number of cached scripts. Thread-safe.</summary>
     public int Count => _scripts.Count;
@@ -75,20 +75,20 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     public long Evicted => Volatile.Read(ref _evicted);
 
     /// <summary>The digests of the scripts that are never evicted, in no particular order.</summary>
-    public IEnumerable<string> KeptNames =>
-        _scripts.Values.Where(script => script.Place is null).Select(script => script.Sha);
+    public IEnumerable<string> PinnedDigests =>
+        _scripts.Values.Where(script => script.LruNode is null).Select(script => script.Sha);
 
     /// <summary>Computes a script's SHA-1 digest as 40 lowercase hexadecimal digits.</summary>
     [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
-    public static string NameOf(ReadOnlySpan<byte> body) => Convert.ToHexStringLower(SHA1.HashData(body));
+    public static string ComputeDigest(ReadOnlySpan<byte> body) => Convert.ToHexStringLower(SHA1.HashData(body));
 
     /// <summary>Finds a script by its digest, ignoring case. Thread-safe.</summary>
     public CachedScript? Find(ReadOnlySpan<byte> sha)
     {
-        if (sha.Length != NameLength)
+        if (sha.Length != DigestLength)
             return null;
-        Span<char> name = stackalloc char[NameLength];
-        for (int i = 0; i < NameLength; i++)
+        Span<char> name = stackalloc char[DigestLength];
+        for (int i = 0; i < DigestLength; i++)
             name[i] = char.ToLowerInvariant((char)sha[i]);
         return _scripts.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out CachedScript? script)
             ? script : null;
@@ -101,55 +101,55 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     /// Finds a script by its source. Clients repeat the same scripts, so a small direct-mapped cache is checked first:
     /// comparing the source is cheaper than hashing it. Thread-safe.
     /// </summary>
-    public CachedScript? FindText(ReadOnlySpan<byte> body)
+    public CachedScript? FindBySource(ReadOnlySpan<byte> body)
     {
         int letters = body.IsEmpty ? 0 : body[^1] + (3 * body[body.Length / 2]) + (7 * body[body.Length * 2 / 3]);
-        ref CachedScript? called = ref _called[(body.Length + letters) % _called.Length];
+        ref CachedScript? called = ref _lookupCache[(body.Length + letters) % _lookupCache.Length];
         CachedScript? script = Volatile.Read(ref called);
-        if (script is { IsGone: false } && body.SequenceEqual(script.Body))
+        if (script is { IsRemoved: false } && body.SequenceEqual(script.Body))
             return script;
-        script = Find(NameOf(body));
+        script = Find(ComputeDigest(body));
         if (script is not null)
             Volatile.Write(ref called, script);
         return script;
     }
 
     /// <summary>Adds the script, or pins the cached copy, so that it stays until SCRIPT FLUSH.</summary>
-    public void Keep(CachedScript script)
+    public void Pin(CachedScript script)
     {
         if (Find(script.Sha) is not { } known)
         {
             Add(script);
         }
-        else if (known.Place is { } place)
+        else if (known.LruNode is { } place)
         {
-            _recent.Remove(place);
-            known.Place = null;
+            _lru.Remove(place);
+            known.LruNode = null;
         }
     }
 
     /// <summary>Adds an EVAL script, evicting the least recently used one if the cache is full.</summary>
-    public void AddRecent(CachedScript script)
+    public void AddEvictable(CachedScript script)
     {
-        if (_recent.Count >= MostRecent)
+        if (_lru.Count >= MaxEvalScripts)
         {
-            Remove(_recent.First!.Value);
+            Remove(_lru.First!.Value);
             Volatile.Write(ref _evicted, _evicted + 1);
         }
 
         Add(script);
-        script.Place = _recent.AddLast(script);
+        script.LruNode = _lru.AddLast(script);
         script.LastUse = ++_uses;
     }
 
     /// <summary>Marks the script as most recently used. Call only while applying a log entry.</summary>
-    public void Use(CachedScript script)
+    public void Touch(CachedScript script)
     {
-        if (script.Place is not { } place || place == _recent.Last)
+        if (script.LruNode is not { } place || place == _lru.Last)
             return;
 
-        _recent.Remove(place);
-        _recent.AddLast(place);
+        _lru.Remove(place);
+        _lru.AddLast(place);
         script.LastUse = ++_uses;
     }
 
@@ -157,25 +157,25 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     /// Whether the script is close to eviction. A read runs on one node and cannot update the replicated LRU order, so
     /// a read of such a script must go through the log to keep the script cached.
     /// </summary>
-    public bool IsFading(CachedScript script) => script.Place is not null && _recent.Count > MostRecent / 2
-        && _uses - script.LastUse > MostRecent / 2;
+    public bool IsNearEviction(CachedScript script) => script.LruNode is not null && _lru.Count > MaxEvalScripts / 2
+        && _uses - script.LastUse > MaxEvalScripts / 2;
 
     public void Clear()
     {
         foreach (CachedScript script in _scripts.Values)
-            LetGo(script);
+            Release(script);
 
         _scripts.Clear();
-        _recent.Clear();
-        Array.Clear(_called);
+        _lru.Clear();
+        Array.Clear(_lookupCache);
         Volatile.Write(ref _bytes, 0);
     }
 
     public void Save(RdbExtras extras)
     {
-        foreach (string name in KeptNames)
+        foreach (string name in PinnedDigests)
             extras.Add(Field, _scripts[name].Body);
-        foreach (CachedScript script in _recent)
+        foreach (CachedScript script in _lru)
             extras.Add(RecentField, script.Body);
     }
 
@@ -189,11 +189,11 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
                 continue;
             if (!ScriptHeader.TryRead(body, out ScriptHeader header, out string error))
                 throw new FormatException(error);
-            CachedScript script = new(NameOf(body), body, header);
+            CachedScript script = new(ComputeDigest(body), body, header);
             if (isRecent)
-                AddRecent(script);
+                AddEvictable(script);
             else
-                Keep(script);
+                Pin(script);
         }
     }
 
@@ -208,14 +208,14 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     private void Remove(CachedScript script)
     {
         _scripts.TryRemove(script.Sha, out _);
-        _recent.Remove(script.Place!);
+        _lru.Remove(script.LruNode!);
         Volatile.Write(ref _bytes, _bytes - BytesOf(script));
-        LetGo(script);
+        Release(script);
     }
 
-    private void LetGo(CachedScript script)
+    private void Release(CachedScript script)
     {
-        script.IsGone = true;
+        script.IsRemoved = true;
         if (script.Compiled is { } compiled)
             release(compiled);
     }

@@ -6,29 +6,29 @@ internal delegate bool ScriptIsRead(Scripts scripts, CommandArgs args);
 /// <summary>A command that runs a script. Whether it goes through the log is decided for each call.</summary>
 internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHandler handler, ScriptIsRead isRead,
     KeyFlags keys)
-    : Command(name, -3, Runs | flags, AclCategories.Scripting, handler, Engine.Keys.Counted(2, keys))
+    : Command(name, -3, CommonFlags | flags, AclCategories.Scripting, handler, Engine.Keys.Counted(2, keys))
 {
-    private const CommandFlags Runs = CommandFlags.NoScript | CommandFlags.SkipMonitor | CommandFlags.NoMandatoryKeys |
+    private const CommandFlags CommonFlags = CommandFlags.NoScript | CommandFlags.SkipMonitor | CommandFlags.NoMandatoryKeys |
         CommandFlags.Stale | CommandFlags.MovableKeys;
 
-    public override bool AsksForRights => true;
+    public override bool NeedsCallerRights => true;
 
     /// <summary>Recognizes calls that are not declared read-only but that static analysis shows to be reads.</summary>
-    public ScriptIsRead IsReadByText { get; init; } = static (_, _) => false;
+    public ScriptIsRead IsInferredRead { get; init; } = static (_, _) => false;
 
     /// <summary>
     /// Whether <see cref="IsRead"/> depends on state that later log entries can replace. A lagging node may then
     /// misclassify a write as a read; it detects this once it has applied up to the read index.
     /// </summary>
-    public bool IsReadByState { get; init; }
+    public bool IsReadStateDependent { get; init; }
 
     /// <summary>Whether the command or the script's shebang flags declare this call read-only.</summary>
-    public bool WritesNothing(Scripts scripts, CommandArgs args) =>
+    public bool IsDeclaredReadOnly(Scripts scripts, CommandArgs args) =>
         isRead(scripts, args)
             || (Has(CommandTraits.NamesScript) && ScriptHeader.TryRead(args[1], out ScriptHeader header, out _)
                 && (header.Flags & ScriptFlags.NoWrites) != 0);
 
     /// <summary>Whether this call can run as a read, without a log entry.</summary>
     public bool IsRead(Scripts scripts, CommandArgs args) =>
-        isRead(scripts, args) || IsReadByText(scripts, args);
+        isRead(scripts, args) || IsInferredRead(scripts, args);
 }

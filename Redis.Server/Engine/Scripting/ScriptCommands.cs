@@ -11,20 +11,20 @@ internal static class ScriptCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new ScriptCommand("eval", CommandFlags.Logged | CommandFlags.MayReplicate, Eval,
-            static (scripts, args) => ScriptHeader.Begins(args[1]) && IsKnownRead(scripts.Cache.FindText(args[1])),
+            static (scripts, args) => ScriptHeader.HasShebang(args[1]) && IsKnownRead(scripts.Cache.FindBySource(args[1])),
             ReadWrite)
         {
             Traits = CommandTraits.NamesScript,
-            IsReadByText = static (scripts, args) => scripts.Cache.FindText(args[1]) is { OnlyReads: true },
+            IsInferredRead = static (scripts, args) => scripts.Cache.FindBySource(args[1]) is { IsInferredReadOnly: true },
         },
         // The first run of a new script goes through the log, so that every replica caches the script.
         new ScriptCommand("eval_ro", CommandFlags.ReadOnly, EvalReadOnly,
-            static (scripts, args) => scripts.Cache.FindText(args[1]) is not null, ReadOnly),
+            static (scripts, args) => scripts.Cache.FindBySource(args[1]) is not null, ReadOnly),
         new ScriptCommand("evalsha", CommandFlags.Logged | CommandFlags.MayReplicate, EvalSha,
             static (scripts, args) => IsKnownRead(scripts.Cache.Find(args[1])), ReadWrite)
         {
             Traits = CommandTraits.NamesScriptDigest,
-            IsReadByText = static (scripts, args) => scripts.Cache.Find(args[1]) is { OnlyReads: true },
+            IsInferredRead = static (scripts, args) => scripts.Cache.Find(args[1]) is { IsInferredReadOnly: true },
         },
         new ScriptCommand("evalsha_ro", CommandFlags.ReadOnly, EvalShaReadOnly, static (_, _) => true, ReadOnly),
         new("script", -2, CommandFlags.None, AclCategories.None,
@@ -41,7 +41,7 @@ internal static class ScriptCommands
     ];
 
     /// <summary>Parses the numkeys argument of EVAL and FCALL. Writes an error and returns false if invalid.</summary>
-    public static bool TryKeyCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> notInteger,
+    public static bool TryParseKeyCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> notInteger,
         out int keys)
     {
         keys = 0;
@@ -109,23 +109,23 @@ internal static class ScriptCommands
 
     private static void Eval(CommandContext context, CommandArgs args, bool isReadOnly)
     {
-        if (!TryKeyCount(context, args, Errors.NotInteger, out int keys))
+        if (!TryParseKeyCount(context, args, Errors.NotInteger, out int keys))
             return;
         Scripts scripts = context.Scripts;
-        CachedScript? script = scripts.Cache.FindText(args[1]);
+        CachedScript? script = scripts.Cache.FindBySource(args[1]);
         bool isNew = script is null;
-        if (isNew && context.MayHaveFindings)
+        if (isNew && context.MayWriteBack)
         {
-            context.HasFindings = true; // a log entry must add the script to every replica's cache
+            context.NeedsWriteBack = true; // a log entry must add the script to every replica's cache
             return;
         }
 
-        if (script is null && (script = Make(context, ScriptCache.NameOf(args[1]), args[1])) is null)
+        if (script is null && (script = CompileNew(context, ScriptCache.ComputeDigest(args[1]), args[1])) is null)
             return;
         if (isNew && context.IsApplying && context.Version >= GroupVersion.RecentScripts)
-            scripts.Cache.AddRecent(script);
+            scripts.Cache.AddEvictable(script);
         else if (isNew && context.IsApplying)
-            scripts.Cache.Keep(script);
+            scripts.Cache.Pin(script);
 
         Run(context, script, args, keys, isReadOnly);
         if (isNew && !context.IsApplying && script.Compiled is { } compiled)
@@ -136,7 +136,7 @@ internal static class ScriptCommands
     {
         // A digest of the wrong length gets NOSCRIPT even if numkeys is invalid too.
         int keys = 0;
-        if (args[1].Length == ScriptCache.NameLength && !TryKeyCount(context, args, Errors.NotInteger, out keys))
+        if (args[1].Length == ScriptCache.DigestLength && !TryParseKeyCount(context, args, Errors.NotInteger, out keys))
             return;
         if (context.Scripts.Cache.Find(args[1]) is { } script)
             Run(context, script, args, keys, isReadOnly);
@@ -147,9 +147,9 @@ internal static class ScriptCommands
     private static void Run(CommandContext context, CachedScript script, CommandArgs args, int keys, bool isReadOnly)
     {
         ScriptCache cache = context.Scripts.Cache;
-        if (context.MayHaveFindings && cache.IsFading(script))
+        if (context.MayWriteBack && cache.IsNearEviction(script))
         {
-            context.HasFindings = true; // a log entry must first refresh the script's LRU position on every replica
+            context.NeedsWriteBack = true; // a log entry must first refresh the script's LRU position on every replica
         }
         else if (context.Scripts.Compile(script, out string error) is not { } compiled)
         {
@@ -158,7 +158,7 @@ internal static class ScriptCommands
         else if (Admit(context, script.Header.Flags, script.Header.HasHeader, isReadOnly) is { } run)
         {
             if (context.IsApplying)
-                cache.Use(script);
+                cache.Touch(script);
             context.Scripts.Engine.RunScript(compiled, script.Sha, run, args, keys);
         }
     }
@@ -166,7 +166,7 @@ internal static class ScriptCommands
     /// <summary>
     /// Compiles a script without adding it to the cache. Writes an error and returns null on failure.
     /// </summary>
-    private static CachedScript? Make(CommandContext context, string sha, ReadOnlySpan<byte> body)
+    private static CachedScript? CompileNew(CommandContext context, string sha, ReadOnlySpan<byte> body)
     {
         if (!ScriptHeader.TryRead(body, out ScriptHeader header, out string error))
         {
@@ -186,11 +186,11 @@ internal static class ScriptCommands
 
     private static void Load(CommandContext context, CommandArgs args)
     {
-        string sha = ScriptCache.NameOf(args[2]);
-        if ((context.Scripts.Cache.Find(sha) ?? Make(context, sha, args[2])) is not { } script)
+        string sha = ScriptCache.ComputeDigest(args[2]);
+        if ((context.Scripts.Cache.Find(sha) ?? CompileNew(context, sha, args[2])) is not { } script)
             return;
 
-        context.Scripts.Cache.Keep(script);
+        context.Scripts.Cache.Pin(script);
         context.Common?.Changed(CommonKind.Script, sha);
         context.Reply.BulkString(Encoding.ASCII.GetBytes(sha));
     }
@@ -216,7 +216,7 @@ internal static class ScriptCommands
     }
 
     private static void Kill(CommandContext context, CommandArgs args) =>
-        context.Scripts.Watch.Kill(context.Reply, isFunction: false);
+        context.Scripts.Monitor.Kill(context.Reply, isFunction: false);
 
     private static void Debug(CommandContext context, CommandArgs args)
     {

@@ -18,7 +18,7 @@ internal sealed class ScriptEngine : IDisposable
     private const long SetupInstructions = 100_000_000;
 
     private readonly CommandContext _context;
-    private readonly ScriptWatch _watch;
+    private readonly ScriptMonitor _monitor;
     private readonly LuaMachine _machine = new();
     private readonly RedisLibrary _redis;
     private readonly JsonLibrary _json;
@@ -44,12 +44,12 @@ internal sealed class ScriptEngine : IDisposable
     // because it may run before and after the group version is raised.
     private readonly Dictionary<int, int> _portableVariants = [];
 
-    public ScriptEngine(CommandContext context, ScriptWatch watch, Action<int, string> log)
+    public ScriptEngine(CommandContext context, ScriptMonitor watch, Action<int, string> log)
     {
         _context = context;
-        _watch = watch;
-        _machine.Interrupted = watch.GoesOn;
-        _machine.Paused = watch.HasLeave;
+        _monitor = watch;
+        _machine.OnPoll = watch.OnPoll;
+        _machine.OnPause = watch.OnPause;
         _redis = new RedisLibrary(_machine, context, log);
         _json = new JsonLibrary(_machine);
         _math = new MathLibrary(() => context.Random);
@@ -59,41 +59,41 @@ internal sealed class ScriptEngine : IDisposable
         if (!LuaMachine.Load(lua, Prelude.Text, LuaMachine.PreludeChunk))
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         PushRaw(lua);
-        lua.PushPointer(_machine.FailureMark);
+        lua.PushPointer(_machine.ErrorSentinel);
         if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
-        int prepareDetails = lua.Keep();
-        int preparePortable = lua.Keep();
-        _servers = [lua.Keep(), lua.Keep(), lua.Keep()];
-        int libraryGlobals = lua.Keep();
-        _versionTables = [lua.Keep(), lua.Keep(), lua.Keep()];
-        _globals = [libraryGlobals, lua.Keep(), lua.Keep()];
-        _os = lua.Keep();
-        _make = lua.Keep();
-        _startPart = lua.Keep();
-        _startFunction = lua.Keep();
-        _startLibrary = lua.Keep();
-        _startScript = lua.Keep();
-        _functionEnvironment = lua.Keep();
-        _scriptEnvironment = lua.Keep();
+        int prepareDetails = lua.CreateReference();
+        int preparePortable = lua.CreateReference();
+        _servers = [lua.CreateReference(), lua.CreateReference(), lua.CreateReference()];
+        int libraryGlobals = lua.CreateReference();
+        _versionTables = [lua.CreateReference(), lua.CreateReference(), lua.CreateReference()];
+        _globals = [libraryGlobals, lua.CreateReference(), lua.CreateReference()];
+        _os = lua.CreateReference();
+        _make = lua.CreateReference();
+        _startPart = lua.CreateReference();
+        _startFunction = lua.CreateReference();
+        _startLibrary = lua.CreateReference();
+        _startScript = lua.CreateReference();
+        _functionEnvironment = lua.CreateReference();
+        _scriptEnvironment = lua.CreateReference();
 
         // Create these objects last: the earlier ones must keep the addresses that they had in the previous release, or
         // table iteration order would differ in a mixed cluster (see ObjectSpace).
-        lua.PushKept(preparePortable);
+        lua.PushReference(preparePortable);
         lua.NewTable();
         Add(lua, MathLibrary.PortableFunctions);
         if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
-        _makePortable = lua.Keep();
-        _usePortable = lua.Keep();
-        lua.PushKept(prepareDetails);
+        _makePortable = lua.CreateReference();
+        _usePortable = lua.CreateReference();
+        lua.PushReference(prepareDetails);
         _machine.PushFunction(lua, _json.DecodeArrayWithMetatable);
         if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
-        _json.Options.ArrayMetatable = lua.Keep();
-        _useDetails = lua.Keep();
+        _json.Options.ArrayMetatable = lua.CreateReference();
+        _useDetails = lua.CreateReference();
         _machine.Reset();
-        _machine.Settle();
+        _machine.CompleteSetup();
     }
 
     /// <summary>Whether the running script has called a write command.</summary>
@@ -134,7 +134,7 @@ internal sealed class ScriptEngine : IDisposable
     public void RunScript(int reference, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
-        PushEntrance(_startScript, reference);
+        PushEntryPoint(_startScript, reference);
         Execute(lua, 1, name, isFunction: false, run, args, keys);
     }
 
@@ -151,7 +151,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaThread lua = _machine.Script;
         _registered.Clear();
-        PushEntrance(isPart ? _startPart : _startFunction, library);
+        PushEntryPoint(isPart ? _startPart : _startFunction, library);
         lua.Push(name);
         Execute(lua, 2, name, isFunction: true, run, args, keys);
     }
@@ -159,7 +159,7 @@ internal sealed class ScriptEngine : IDisposable
     /// <summary>Runs a library's top-level code and returns the functions it registers, or null on error.</summary>
     /// <param name="library">The compiled library code.</param>
     /// <param name="isRequested">
-    /// False if the library is being restored. It has loaded successfully before, so <see cref="ScriptWatch"/> does not
+    /// False if the library is being restored. It has loaded successfully before, so <see cref="ScriptMonitor"/> does not
     /// monitor it.
     /// </param>
     /// <param name="error">The error message, if loading failed.</param>
@@ -167,20 +167,20 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaThread lua = _machine.Script;
         _registered.Clear();
-        PushEntrance(_startLibrary, library);
+        PushEntryPoint(_startLibrary, library);
         Begin(new ScriptRun(IsReadOnly: true, RefusesOom: false));
         if (!isRequested)
-            TellVersion(RedisVersion.Text); // a snapshot may carry a newer group version than the current one
+            SetRedisVersion(RedisVersion.Text); // a snapshot may carry a newer group version than the current one
 
         if (isRequested)
-            _watch.Begin(this, "", isFunction: true);
+            _monitor.Begin(this, "", isFunction: true);
         LuaOutcome outcome = _machine.Run(1, SetupInstructions, ScriptLimits.DefaultMemory);
-        _watch.End();
+        _monitor.End();
         error = outcome switch
         {
             LuaOutcome.Returned => "",
             LuaOutcome.Failed => ErrorText(lua),
-            _ when _watch.Ended == ScriptVerdict.OutOfMemory => "ERR not enough memory",
+            _ when _monitor.LastVerdict == ScriptVerdict.OutOfMemory => "ERR not enough memory",
             _ => "ERR FUNCTION LOAD timeout",
         };
         _machine.Reset();
@@ -194,7 +194,7 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>Selects the libraries of the group version, and pushes a prelude function and compiled code.</summary>
-    private void PushEntrance(int entrance, int code)
+    private void PushEntryPoint(int entryPoint, int code)
     {
         LuaThread lua = _machine.Script;
         bool isPortable = _context.Version >= GroupVersion.PortableMath;
@@ -202,16 +202,16 @@ internal sealed class ScriptEngine : IDisposable
             _math.IsPortable = Switch(_usePortable, isPortable);
 
         bool hasDetails = _context.Version >= GroupVersion.Redis88Details;
-        if (_json.Options.KnowsMarkedArrays != hasDetails)
-            _json.Options.KnowsMarkedArrays = Switch(_useDetails, hasDetails);
+        if (_json.Options.SupportsArrayMetatable != hasDetails)
+            _json.Options.SupportsArrayMetatable = Switch(_useDetails, hasDetails);
 
-        lua.PushKept(entrance);
-        lua.PushKept(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
+        lua.PushReference(entryPoint);
+        lua.PushReference(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
     }
 
     private bool Switch(int function, bool isOn)
     {
-        _machine.Script.PushKept(function);
+        _machine.Script.PushReference(function);
         _machine.Script.Push(isOn);
         if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException("The libraries of scripts could not be switched.");
@@ -221,10 +221,10 @@ internal sealed class ScriptEngine : IDisposable
 
     private void Begin(ScriptRun run)
     {
-        TellVersion(RedisVersion.InScripts(_context.Version));
+        SetRedisVersion(RedisVersion.InScripts(_context.Version));
         _machine.Begin();
         // Release 0.1.0 has no limit on result size, so log entries enforce it only once all members support it.
-        _machine.BoundsResults = !_context.IsApplying || _context.Version >= GroupVersion.Streams;
+        _machine.LimitsResultLength = !_context.IsApplying || _context.Version >= GroupVersion.Streams;
         _redis.Begin(run);
         _json.Begin();
         _math.Begin();
@@ -234,14 +234,14 @@ internal sealed class ScriptEngine : IDisposable
     /// Sets the Redis version that scripts and libraries see: REDIS_VERSION, and the globals that Redis 7.0 lacks
     /// ("os", and "server", Valkey's alias for "redis").
     /// </summary>
-    private void TellVersion(string version)
+    private void SetRedisVersion(string version)
     {
         if (_version == version)
             return;
         LuaThread lua = _machine.Main;
         foreach (int table in _versionTables)
         {
-            lua.PushKept(table);
+            lua.PushReference(table);
             lua.Push(version);
             lua.SetField(-2, "REDIS_VERSION"u8);
             lua.Push((double)RedisVersion.NumberOf(version));
@@ -262,9 +262,9 @@ internal sealed class ScriptEngine : IDisposable
 
     private static void SetGlobal(LuaThread lua, int globals, ReadOnlySpan<byte> name, int? value)
     {
-        lua.PushKept(globals);
+        lua.PushReference(globals);
         if (value is { } kept)
-            lua.PushKept(kept);
+            lua.PushReference(kept);
         else
             lua.PushNil();
 
@@ -282,34 +282,34 @@ internal sealed class ScriptEngine : IDisposable
         _context.IsInTransaction = true;
         int database = _context.Keyspace.Number;
         ScriptLimits limits = _context.ScriptLimits;
-        _watch.Begin(this, name, isFunction);
+        _monitor.Begin(this, name, isFunction);
         LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory);
-        _watch.End();
+        _monitor.End();
         _context.Select(database); // SELECT in a script does not affect the caller
         _context.IsInTransaction = wasInTransaction;
         switch (outcome)
         {
             case LuaOutcome.Returned:
-                Answer(lua);
+                WriteResult(lua);
                 break;
             case LuaOutcome.Failed:
-                Fail(ErrorText(lua), name, IsCounted(lua));
+                WriteError(ErrorText(lua), name, IsCounted(lua));
                 break;
-            case LuaOutcome.Stopped when _watch.Ended == ScriptVerdict.OutOfMemory:
-                Fail($"ERR Script stopped: not enough memory, it may use {limits.Memory} bytes (script-max-memory).", name);
+            case LuaOutcome.Stopped when _monitor.LastVerdict == ScriptVerdict.OutOfMemory:
+                WriteError($"ERR Script stopped: not enough memory, it may use {limits.Memory} bytes (script-max-memory).", name);
                 break;
-            case LuaOutcome.Stopped when _watch.Ended != ScriptVerdict.GoOn:
-                Fail("ERR Script killed by user with SCRIPT KILL...", name);
+            case LuaOutcome.Stopped when _monitor.LastVerdict != ScriptVerdict.Continue:
+                WriteError("ERR Script killed by user with SCRIPT KILL...", name);
                 break;
             default:
-                Fail($"ERR Script stopped after {limits.Instructions} instructions (script-max-instructions).", name);
+                WriteError($"ERR Script stopped after {limits.Instructions} instructions (script-max-instructions).", name);
                 break;
         }
 
         _machine.Reset();
     }
 
-    private void Answer(LuaThread lua)
+    private void WriteResult(LuaThread lua)
     {
         if (_context.Reply.IsMuted)
             return;
@@ -319,9 +319,9 @@ internal sealed class ScriptEngine : IDisposable
         new LuaToReply(lua, _context.Reply, _redis.Version).Write();
     }
 
-    private void Fail(string error, string name, bool isCounted = false)
+    private void WriteError(string error, string name, bool isCounted = false)
     {
-        string place = LuaMachine.FindPlace(_machine.Script) is { } found
+        string place = LuaMachine.FindLocation(_machine.Script) is { } found
             ? $" script: {name}, on {found.Source}:{found.Line}." : $" script: {name}";
         if (isCounted)
             _context.Reply.RepeatError(Encoding.Latin1.GetBytes(error + place));
@@ -347,7 +347,7 @@ internal sealed class ScriptEngine : IDisposable
         if (lua.TypeOf(-1) == LuaType.Table)
         {
             bool hasText = lua.GetField(-1, "err"u8) == LuaType.String;
-            string text = hasText ? Encoding.Latin1.GetString(LuaToReply.BeforeZero(lua.Bytes(-1)))
+            string text = hasText ? Encoding.Latin1.GetString(LuaToReply.TruncateAtNul(lua.Bytes(-1)))
                 : "ERR unknown error";
             lua.Pop();
             return text;
@@ -355,7 +355,7 @@ internal sealed class ScriptEngine : IDisposable
 
         return "ERR " + lua.TypeOf(-1) switch
         {
-            LuaType.String => ScriptErrors.InLua51(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindPlace(lua)),
+            LuaType.String => ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindLocation(lua)),
             LuaType.Number => LuaNumbers.Format(lua.Number(-1), 14),
             LuaType.Boolean => lua.IsTrue(-1) ? "true" : "false",
             _ => lua.TypeName(-1),
@@ -394,12 +394,12 @@ internal sealed class ScriptEngine : IDisposable
             return null;
         }
 
-        int loaded = lua.Keep();
+        int loaded = lua.CreateReference();
         LuaThread script = _machine.Script;
-        script.PushKept(isPortable ? _makePortable : _make);
-        script.PushKept(loaded);
+        script.PushReference(isPortable ? _makePortable : _make);
+        script.PushReference(loaded);
         LuaOutcome outcome = _machine.Run(1, SetupInstructions, long.MaxValue);
-        int? made = outcome == LuaOutcome.Returned ? script.Keep() : null;
+        int? made = outcome == LuaOutcome.Returned ? script.CreateReference() : null;
         error = made is null ? "out of memory" : "";
         _machine.Reset();
         lua.Release(loaded);
@@ -423,7 +423,7 @@ internal sealed class ScriptEngine : IDisposable
         }
 
         // A chunk takes its globals from registry slot 2 (LUA_RIDX_GLOBALS) at load time.
-        lua.PushKept(environment);
+        lua.PushReference(environment);
         lua.SetRaw(LuaApi.RegistryIndex, 2);
         if (LuaMachine.Load(lua, Encoding.Latin1.GetBytes(translated), name))
             return true;
@@ -437,8 +437,8 @@ internal sealed class ScriptEngine : IDisposable
     {
         string code = Encoding.Latin1.GetString(LuaArguments.Text(lua, 1, "loadstring"));
         string name = Encoding.Latin1.GetString(LuaArguments.Text(lua, 2, "loadstring"));
-        _machine.Spend(lua, code.Length);
-        if (TryLoad(lua, code, ChunkNames.Shown(name), name, _scriptEnvironment, _math.IsPortable, out string error))
+        _machine.Charge(lua, code.Length);
+        if (TryLoad(lua, code, ChunkNames.Format(name), name, _scriptEnvironment, _math.IsPortable, out string error))
             return 1;
         lua.PushNil();
         lua.Push(error);
@@ -448,7 +448,7 @@ internal sealed class ScriptEngine : IDisposable
     private int Register(LuaThread lua)
     {
         string? description = lua.TypeOf(3) == LuaType.String ? Encoding.Latin1.GetString(lua.Bytes(3)) : null;
-        ScriptHeader.TryFlags(Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),
+        ScriptHeader.ParseFlags(Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),
             out ScriptFlags flags);
         _registered.Add(new RegisteredFunction(Encoding.Latin1.GetString(lua.Bytes(1)), flags, description));
         return 0;
@@ -456,7 +456,7 @@ internal sealed class ScriptEngine : IDisposable
 
     private static int FixMessage(LuaThread lua)
     {
-        lua.Push(ScriptErrors.InLua51(Encoding.Latin1.GetString(lua.Bytes(1)), LuaMachine.FindPlace(lua)));
+        lua.Push(ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(1)), LuaMachine.FindLocation(lua)));
         return 1;
     }
 
@@ -466,8 +466,8 @@ internal sealed class ScriptEngine : IDisposable
     /// </summary>
     private static int Where(LuaThread lua)
     {
-        LuaPlace? place = LuaMachine.FindCaller(lua);
-        lua.Push(place is { } found ? $"{found.Shown}:{found.Line}: " : "");
+        LuaLocation? place = LuaMachine.FindCaller(lua);
+        lua.Push(place is { } found ? $"{found.ShortSource}:{found.Line}: " : "");
         lua.Push(place is { IsMethodCall: true });
         lua.Push(place is null ? "?" : place.Value.CalledName ?? "");
         return 3;
@@ -490,13 +490,13 @@ internal sealed class ScriptEngine : IDisposable
     private int Clock(LuaThread lua)
     {
         const double InstructionsPerSecond = 1e8;
-        lua.Push(_context.TimeOfDay / 1000.0 + _machine.Spent / InstructionsPerSecond);
+        lua.Push(_context.TimeOfDay / 1000.0 + _machine.InstructionsUsed / InstructionsPerSecond);
         return 1;
     }
 
     private int Spend(LuaThread lua)
     {
-        _machine.Spend(lua, (long)lua.Number(1));
+        _machine.Charge(lua, (long)lua.Number(1));
         return 0;
     }
 

@@ -9,9 +9,9 @@ internal static partial class ScriptErrors
     /// <summary>Returns the message that Lua 5.1 would have raised.</summary>
     /// <param name="message">The message as Lua 5.4 raised it.</param>
     /// <param name="place">The script location that replaces a location inside the prelude.</param>
-    public static string InLua51(string message, LuaPlace? place)
+    public static string ToLua51Message(string message, LuaLocation? place)
     {
-        Match own = OwnPlace().Match(message);
+        Match own = PreludeLocation().Match(message);
         bool isOwn = own.Success;
         if (isOwn)
         {
@@ -19,7 +19,7 @@ internal static partial class ScriptErrors
             // errors report the caller's location.
             message = message[own.Length..];
             if (!message.StartsWith("attempt to ", StringComparison.Ordinal) && place is { } script)
-                message = $"{script.Shown}:{script.Line}: {message}";
+                message = $"{script.ShortSource}:{script.Line}: {message}";
         }
 
         message = WithName().Replace(message, match =>
@@ -46,7 +46,7 @@ internal static partial class ScriptErrors
     private static partial Regex WithName();
 
     [GeneratedRegex(@"^redis:\d+: ")]
-    private static partial Regex OwnPlace();
+    private static partial Regex PreludeLocation();
 
     [GeneratedRegex(@"'?bad '?for' (initial value|limit|step) \(number expected, got \w+( \w+)?\)")]
     private static partial Regex ForBound();

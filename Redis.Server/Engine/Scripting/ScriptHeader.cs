@@ -18,16 +18,16 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
     ];
 
     /// <summary>Whether the text starts with a shebang.</summary>
-    public static bool Begins(ReadOnlySpan<byte> text) => text.StartsWith("#!"u8);
+    public static bool HasShebang(ReadOnlySpan<byte> text) => text.StartsWith("#!"u8);
 
     /// <summary>Parses the shebang line of an EVAL script, if any. Returns false with an error reply.</summary>
     public static bool TryRead(ReadOnlySpan<byte> script, out ScriptHeader header, out string error)
     {
         header = default;
         error = "";
-        if (!Begins(script))
+        if (!HasShebang(script))
             return true;
-        if (!TryWords(script, out int end, out List<string> words))
+        if (!TrySplitShebang(script, out int end, out List<string> words))
         {
             error = end < 0 ? "ERR Invalid script shebang" : "ERR Invalid engine in script shebang";
             return false;
@@ -42,7 +42,7 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
             {
                 error = $"ERR Unknown lua shebang option: {words[i]}";
             }
-            else if (TryFlags(words[i].Length == 6 ? [] : words[i][6..].Split(','), out ScriptFlags read)
+            else if (ParseFlags(words[i].Length == 6 ? [] : words[i][6..].Split(','), out ScriptFlags read)
                 is { } unknown)
             {
                 error = $"ERR Unexpected flag in script shebang: {unknown}";
@@ -61,7 +61,7 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
     /// Splits the shebang line into words, with the quoting rules of inline commands. Returns false if a quote is
     /// unbalanced, or if the line has no newline, in which case <paramref name="end"/> is -1.
     /// </summary>
-    public static bool TryWords(ReadOnlySpan<byte> code, out int end, out List<string> words)
+    public static bool TrySplitShebang(ReadOnlySpan<byte> code, out int end, out List<string> words)
     {
         words = [];
         end = code.IndexOfAny((byte)'\n', (byte)0);
@@ -81,7 +81,7 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
         Names.Where(row => (flags & row.Flag) != 0).Select(row => row.Name);
 
     /// <summary>Parses flag names. Returns the first unknown name, or null if all are valid.</summary>
-    public static string? TryFlags(IEnumerable<string> names, out ScriptFlags flags)
+    public static string? ParseFlags(IEnumerable<string> names, out ScriptFlags flags)
     {
         flags = ScriptFlags.None;
         foreach (string name in names)

@@ -4,7 +4,7 @@ using Redis.Server.Engine.Scripting.Language;
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Writes the reply to a node-local command, which reports on the node and not on the data.</summary>
-internal delegate void NodeAnswer(CommandArgs args, RespWriter reply);
+internal delegate void NodeLocalHandler(CommandArgs args, RespWriter reply);
 
 /// <summary>The scripting state of a node: script cache, function libraries, Lua engine and script monitor.</summary>
 internal sealed class Scripts : IDisposable
@@ -14,7 +14,7 @@ internal sealed class Scripts : IDisposable
     public Scripts(CommandContext context)
     {
         Context = context;
-        Watch = new ScriptWatch(context);
+        Monitor = new ScriptMonitor(context);
         Cache = new ScriptCache(compiled => Engine.Release(compiled));
         Libraries = new FunctionLibraries(() => Engine);
     }
@@ -23,17 +23,17 @@ internal sealed class Scripts : IDisposable
     public Action<int, string> Log { get; set; } = (_, _) => { };
 
     /// <summary>Returns the handler of a node-local command, or null if scripts may not call the command.</summary>
-    public Func<Command, NodeAnswer?> NodeAnswers { get; set; } = static _ => null;
+    public Func<Command, NodeLocalHandler?> NodeLocalHandlers { get; set; } = static _ => null;
 
     public ScriptCache Cache { get; }
 
     /// <summary>Monitors the running script.</summary>
-    public ScriptWatch Watch { get; }
+    public ScriptMonitor Monitor { get; }
 
     public FunctionLibraries Libraries { get; }
 
     /// <summary>The Lua engine, created on first use.</summary>
-    public ScriptEngine Engine => _engine ??= new ScriptEngine(Context, Watch, (level, text) => Log(level, text));
+    public ScriptEngine Engine => _engine ??= new ScriptEngine(Context, Monitor, (level, text) => Log(level, text));
 
     /// <summary>The memory use of script and library sources, which counts toward used_memory. Thread-safe.</summary>
     public long Bytes => Cache.Bytes + Libraries.Bytes;
@@ -51,8 +51,8 @@ internal sealed class Scripts : IDisposable
         {
             ReadOnlySpan<byte> code = script.Body.AsSpan(script.Header.CodeStart);
             script.Compiled = Engine.CompileScript(code, out error);
-            script.OnlyReads = script.Compiled is not null
-                && CalledCommands.In(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
+            script.IsInferredReadOnly = script.Compiled is not null
+                && CalledCommands.Analyze(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
         }
 
         return script.Compiled;
@@ -63,5 +63,5 @@ internal sealed class Scripts : IDisposable
     private bool IsRead(string name) =>
         Context.Table.Find(Encoding.Latin1.GetBytes(name)) is { Subcommands.Count: 0, MayWrite: false, EntersLog: false }
             command && !command.Has(CommandFlags.NoScript)
-        && (command.Handler is not null || (PlainCommands.Has(command) && !command.Has(CommandFlags.Blocking)));
+        && (command.Handler is not null || (KeylessCommands.Has(command) && !command.Has(CommandFlags.Blocking)));
 }

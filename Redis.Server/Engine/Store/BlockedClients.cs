@@ -14,13 +14,13 @@ internal sealed record BlockedClient(
     /// Whether this is XREADGROUP. It is rerun when its consumer group may have been deleted, so that the client gets
     /// an error.
     /// </summary>
-    public bool IsInGroup { get; } = Type == RedisType.Stream && IsXReadGroup(Frame);
+    public bool IsGroupRead { get; } = Type == RedisType.Stream && IsXReadGroup(Frame);
 
     /// <summary>
     /// Whether this may be XREADGROUP with CLAIM, which also waits for other consumers' pending entries to become idle.
     /// It must be rechecked at <see cref="WakeAt"/>.
     /// </summary>
-    public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame) && Names(Frame, "$5\r\nclaim\r\n"u8);
+    public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame) && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
 
     /// <summary>
     /// The earliest time at which an entry can be claimed. This is a cache, not replicated state; 0 is always safe.
@@ -31,21 +31,21 @@ internal sealed record BlockedClient(
     /// Whether serving the command also modifies another key (BLMOVE). Used for WATCH on the node that received the
     /// command; not replicated state.
     /// </summary>
-    public bool MovesOn { get; init; }
+    public bool WritesSecondKey { get; init; }
 
     /// <summary>The id of the process incarnation that the client is connected to, or 0 if unknown.</summary>
-    public long Run { get; init; }
+    public long IncarnationId { get; init; }
 
     /// <summary>The id of the node that the client is connected to.</summary>
-    public int Node => (int)(Run >> 32);
+    public int Node => (int)(IncarnationId >> 32);
 
     /// <summary>
-    /// Whether the waiter is not served until its node confirms it (<see cref="Waiting.BeginTerm"/>).
+    /// Whether the waiter is not served until its node confirms it (<see cref="BlockingCommands.BeginTerm"/>).
     /// </summary>
     public bool IsSuspended { get; set; }
 
     /// <summary>The error to reply with instead of serving the command, or empty.</summary>
-    public byte[] Refusal { get; set; } = [];
+    public byte[] PendingError { get; set; } = [];
 
     /// <summary>The deduplication state if the request has an idempotency token; otherwise null.</summary>
     public OnceWaiter? Once { get; set; }
@@ -54,7 +54,7 @@ internal sealed record BlockedClient(
     private static bool IsXReadGroup(ReadOnlySpan<byte> frame) =>
         frame[frame.IndexOf((byte)'$')..].StartsWith("$10\r\n"u8);
 
-    private static bool Names(ReadOnlySpan<byte> frame, ReadOnlySpan<byte> word)
+    private static bool ContainsArgument(ReadOnlySpan<byte> frame, ReadOnlySpan<byte> word)
     {
         for (; frame.Length >= word.Length; frame = frame[1..])
         {
@@ -78,26 +78,26 @@ internal sealed class BlockedClients
 {
     // The minimum interval, in milliseconds, between log entries that a leader proposes only to wake claiming
     // consumers.
-    private const long LeastWakeInterval = 100;
+    private const long MinWakeInterval = 100;
 
-    private static readonly Comparer<(long Deadline, EntryPosition Id)> SoonestFirst =
+    private static readonly Comparer<(long Deadline, EntryPosition Id)> EarliestFirst =
         Comparer<(long Deadline, EntryPosition Id)>.Create(
         (a, b) => a.Deadline != b.Deadline ? a.Deadline.CompareTo(b.Deadline) : a.Id.CompareTo(b.Id));
 
     private readonly SortedDictionary<EntryPosition, BlockedClient> _byId = [];
-    private readonly SortedSet<(long Deadline, EntryPosition Id)> _byDeadline = new(SoonestFirst);
-    private readonly SortedSet<(long Time, EntryPosition Id)> _byWake = new(SoonestFirst);
+    private readonly SortedSet<(long Deadline, EntryPosition Id)> _byDeadline = new(EarliestFirst);
+    private readonly SortedSet<(long Time, EntryPosition Id)> _byWake = new(EarliestFirst);
     private readonly Dictionary<int, Dict<List<BlockedClient>>> _byKey = [];
     private readonly Dictionary<ulong, BlockedClient> _byToken = [];
     private readonly Queue<(int Database, byte[] Key)> _ready = new();
-    private volatile int _movers;
-    private long _lookedAt;
+    private volatile int _secondKeyWriters;
+    private long _lastWakeCheck;
 
     /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
     /// <summary>The number of waiters that will modify a second key. Readable from any thread.</summary>
-    public int Movers => _movers;
+    public int SecondKeyWriters => _secondKeyWriters;
 
     /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>
     public IEnumerable<BlockedClient> InOrderOfArrival => _byId.Values;
@@ -110,7 +110,7 @@ internal sealed class BlockedClients
     /// passes this time.
     /// </summary>
     public long NextDueTime => _byWake.Count == 0 ? EarliestDeadline
-        : Math.Min(EarliestDeadline, Math.Max(_byWake.Min.Time, _lookedAt + LeastWakeInterval));
+        : Math.Min(EarliestDeadline, Math.Max(_byWake.Min.Time, _lastWakeCheck + MinWakeInterval));
 
     /// <summary>How many waiters have a deadline.</summary>
     public int CountWithDeadline => _byDeadline.Count;
@@ -120,7 +120,7 @@ internal sealed class BlockedClients
 
     /// <summary>The number of keys that an XREADGROUP is blocked on.</summary>
     public int GroupKeyCount => _byKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
-        .Count(key => byKey.ValueAt(key).Exists(static client => client.IsInGroup)));
+        .Count(key => byKey.ValueAt(key).Exists(static client => client.IsGroupRead)));
 
     /// <summary>Whether a key has become ready since its waiters were last served.</summary>
     public bool HasReady => _ready.Count > 0;
@@ -134,7 +134,7 @@ internal sealed class BlockedClients
             && token.SequenceEqual(client.Once!.Token) ? client : null;
 
     /// <summary>Associates a waiter with the idempotency token of its request.</summary>
-    public void Name(EntryPosition id, OnceWaiter once)
+    public void AttachToken(EntryPosition id, OnceWaiter once)
     {
         _byId[id].Once = once;
         _byToken[SipHash.Hash(once.Token)] = _byId[id];
@@ -144,7 +144,7 @@ internal sealed class BlockedClients
     public void Add(BlockedClient client)
     {
         _byId.Add(client.Id, client);
-        _movers += client.MovesOn ? 1 : 0;
+        _secondKeyWriters += client.WritesSecondKey ? 1 : 0;
         if (client.Deadline != long.MaxValue)
             _byDeadline.Add((client.Deadline, client.Id));
         if (client.MayClaim)
@@ -177,7 +177,7 @@ internal sealed class BlockedClients
         _byId.Remove(client.Id);
         if (client.Once is { } once)
             _byToken.Remove(SipHash.Hash(once.Token));
-        _movers -= client.MovesOn ? 1 : 0;
+        _secondKeyWriters -= client.WritesSecondKey ? 1 : 0;
         _byDeadline.Remove((client.Deadline, client.Id));
         _byWake.Remove((client.WakeAt, client.Id));
         Dict<List<BlockedClient>> byKey = _byKey[client.Database];
@@ -195,18 +195,18 @@ internal sealed class BlockedClients
     /// <summary>
     /// Returns the waiter with the earliest deadline if that has passed at <paramref name="now"/>; otherwise null.
     /// </summary>
-    public BlockedClient? NextDue(long now) =>
+    public BlockedClient? NextTimedOut(long now) =>
         EarliestDeadline <= now ? _byId[_byDeadline.Min.Id] : null;
 
     /// <summary>Returns the waiters that may be able to claim an entry at <paramref name="now"/>.</summary>
-    public BlockedClient[] ToWake(long now)
+    public BlockedClient[] GetWaitersToWake(long now)
     {
-        _lookedAt = now;
-        return _byWake.Count == 0 || _byWake.Min.Time > now ? [] : Due(now);
+        _lastWakeCheck = now;
+        return _byWake.Count == 0 || _byWake.Min.Time > now ? [] : CollectWaitersToWake(now);
     }
 
     /// <summary>A separate method, so that the closure is allocated only when a waiter is due.</summary>
-    private BlockedClient[] Due(long now) =>
+    private BlockedClient[] CollectWaitersToWake(long now) =>
         [.. _byWake.TakeWhile(waiter => waiter.Time <= now).Select(waiter => _byId[waiter.Id])];
 
     /// <summary>Postpones a claiming waiter's next check until the given time.</summary>
@@ -221,17 +221,17 @@ internal sealed class BlockedClients
     /// Marks a stream as ready for claiming consumers, because a pending entry was released or its idle time was
     /// raised.
     /// </summary>
-    public void EntryAged(int database, ReadOnlySpan<byte> key)
+    public void OnEntryClaimable(int database, ReadOnlySpan<byte> key)
     {
         if (_byWake.Count > 0)
-            KeyAppeared(database, key);
+            SignalKeyAsReady(database, key);
     }
 
     /// <summary>
     /// Marks a key as ready because it got a non-string value or a new stream entry. Its waiters are served after the
     /// current command.
     /// </summary>
-    public void KeyAppeared(int database, ReadOnlySpan<byte> key)
+    public void SignalKeyAsReady(int database, ReadOnlySpan<byte> key)
     {
         if (_byId.Count > 0 && _byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
             && byKey.IndexOf(key) is >= 0 and int index)
@@ -244,12 +244,12 @@ internal sealed class BlockedClients
     /// Marks a stream as ready because it is being deleted or overwritten, so that blocked XREADGROUP commands fail
     /// after the current command.
     /// </summary>
-    public void KeyGoes(int database, ReadOnlySpan<byte> key, in RedisValue value)
+    public void OnKeyDeleting(int database, ReadOnlySpan<byte> key, in RedisValue value)
     {
         if (_byId.Count > 0 && value.Object is StreamValue
             && _byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
             && byKey.IndexOf(key) is >= 0 and int index
-            && byKey.ValueAt(index).Exists(static client => client.IsInGroup))
+            && byKey.ValueAt(index).Exists(static client => client.IsGroupRead))
         {
             MakeReady(database, byKey.KeyArrayAt(index));
         }
@@ -258,11 +258,11 @@ internal sealed class BlockedClients
     /// <summary>
     /// Marks the keys of blocked XREADGROUP commands as ready, because their database is being flushed.
     /// </summary>
-    public void AllKeysGo(int database)
+    public void OnFlushing(int database)
     {
         foreach (BlockedClient client in _byId.Values)
         {
-            foreach (byte[] key in client.IsInGroup && client.Database == database ? client.Keys : [])
+            foreach (byte[] key in client.IsGroupRead && client.Database == database ? client.Keys : [])
                 MakeReady(database, key);
         }
     }
@@ -271,13 +271,13 @@ internal sealed class BlockedClients
     /// Marks keys as ready before a database's content is swapped: those that will exist, and streams that XREADGROUP
     /// is blocked on.
     /// </summary>
-    public void KeysChange(int database, Keyspace before, Keyspace after)
+    public void OnSwapping(int database, Keyspace before, Keyspace after)
     {
         foreach (BlockedClient client in _byId.Values)
         {
             foreach (byte[] key in client.Database == database ? client.Keys : [])
             {
-                if (!after.Peek(key).IsNone || (client.IsInGroup && before.Peek(key).Type == RedisType.Stream))
+                if (!after.Peek(key).IsNone || (client.IsGroupRead && before.Peek(key).Type == RedisType.Stream))
                     MakeReady(database, key);
             }
         }

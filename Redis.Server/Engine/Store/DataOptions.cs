@@ -49,7 +49,7 @@ internal sealed record DataOptions
 
     /// <summary>stream-idmp-duration, in seconds, and stream-idmp-maxsize.</summary>
     public (long Duration, long MaxSize) StreamIdmp { get; init; } =
-        (StreamProducers.DefaultDuration, StreamProducers.DefaultMost);
+        (StreamProducers.DefaultDuration, StreamProducers.DefaultMaxSize);
 
     /// <summary>databases</summary>
     public int Databases { get; init; } = 16;

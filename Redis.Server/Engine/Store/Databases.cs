@@ -8,7 +8,7 @@ internal sealed class Databases
 {
     // Sorted by number. Copy-on-write, because other threads read it.
     private volatile Keyspace[] _used;
-    private readonly DueTimes _dueTimes = new();
+    private readonly EarliestExpiryTree _expiryTree = new();
 
     // The databases that the current entry has modified, so that EndEntry need not visit the others.
     private readonly List<Keyspace> _changed = [];
@@ -18,7 +18,7 @@ internal sealed class Databases
     public Databases()
     {
         _used = [new Keyspace(this, 0)];
-        Account(_used[0]);
+        UpdateTotals(_used[0]);
     }
 
     /// <summary>The databases that have been created, sorted by number.</summary>
@@ -33,15 +33,15 @@ internal sealed class Databases
             int index = Math.Min(number, used.Length - 1);
             if (used[index].Number == number)
                 return used[index]; // fast path: databases are usually numbered without gaps
-            index = PlaceOf(number);
+            index = IndexOf(number);
             if (index < used.Length && used[index].Number == number)
                 return used[index];
             Keyspace added = new(this, number);
             _used = [.. used[..index], added, .. used[index..]];
             for (int i = index; i < _used.Length; i++)
-                _used[i].Place = i;
-            _dueTimes.Insert(index);
-            Account(added);
+                _used[i].Position = i;
+            _expiryTree.Insert(index);
+            UpdateTotals(added);
             return added;
         }
     }
@@ -56,22 +56,22 @@ internal sealed class Databases
         set
         {
             _now = value;
-            Horizon = value;
+            ExpiryCutoff = value;
             AccessSeconds = SecondsOf(value);
         }
     }
 
     /// <summary>
     /// Keys that expire before this time are treated as absent. It equals <see cref="Now"/>, except after
-    /// <see cref="KeepDueKeys"/>.
+    /// <see cref="SuspendExpiry"/>.
     /// </summary>
-    public long Horizon { get; private set; }
+    public long ExpiryCutoff { get; private set; }
 
     /// <summary>
     /// Disables expiry until <see cref="Now"/> is next set, for commands replicated from a server that deletes expired
     /// keys itself.
     /// </summary>
-    public void KeepDueKeys() => Horizon = long.MinValue;
+    public void SuspendExpiry() => ExpiryCutoff = long.MinValue;
 
     /// <summary>
     /// This node's wall clock during a read, otherwise 0. It is needed because <see cref="Now"/> advances only with log
@@ -94,18 +94,18 @@ internal sealed class Databases
     public static int SecondsOf(long time) => (int)(time / 1000) & 0xFFFFFF;
 
     /// <summary>CLIENT NO-TOUCH: the running command does not change when keys were last used.</summary>
-    public bool LeavesAccessTimes { get; set; }
+    public bool IsNoTouch { get; set; }
 
     /// <summary>
     /// The leader's wall clock during a read, otherwise 0. A key that has expired by this clock but not by
-    /// <see cref="Now"/> sets <see cref="MetDueKey"/>, and the read must wait for cluster time to catch up.
+    /// <see cref="Now"/> sets <see cref="SawExpiredKey"/>, and the read must wait for cluster time to catch up.
     /// </summary>
     public long LeaderClock { get; set; }
 
     /// <summary>
     /// Whether a read found a key that has expired only by <see cref="LeaderClock"/>. The reader resets it.
     /// </summary>
-    public bool MetDueKey { get; set; }
+    public bool SawExpiredKey { get; set; }
 
     /// <summary>The observer of all key changes, or null if there is none.</summary>
     public IKeyspaceObserver? Observer { get; private set; }
@@ -114,7 +114,7 @@ internal sealed class Databases
     public BlockedClients Blocked { get; } = new();
 
     /// <summary>The stored replies to requests with an idempotency token.</summary>
-    public OnceAnswers Answers { get; } = new();
+    public StoredReplies StoredReplies { get; } = new();
 
     /// <summary>A counter that is incremented for every modification of a key.</summary>
     public long ChangedKeys { get; set; }
@@ -140,7 +140,7 @@ internal sealed class Databases
     /// The estimated bytes of all keys, values, tables and stored replies, as of the last entry. Readable from any
     /// thread.
     /// </summary>
-    public long UsedMemory => Volatile.Read(ref _usedMemory) + Answers.MemoryBytes;
+    public long UsedMemory => Volatile.Read(ref _usedMemory) + StoredReplies.MemoryBytes;
 
     /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
     public long TableBytes => Sum(static keyspace => keyspace.TableBytes);
@@ -174,8 +174,8 @@ internal sealed class Databases
         get
         {
             foreach (Keyspace keyspace in _changed)
-                _dueTimes.Set(keyspace.Place, keyspace.EarliestExpiry);
-            return Math.Min(_dueTimes.Soonest, Answers.EarliestExpiry);
+                _expiryTree.Set(keyspace.Position, keyspace.EarliestExpiry);
+            return Math.Min(_expiryTree.Earliest, StoredReplies.EarliestExpiry);
         }
     }
 
@@ -188,15 +188,15 @@ internal sealed class Databases
     }
 
     /// <summary>Subscribes an observer to key changes.</summary>
-    public void Observe(IKeyspaceObserver observer) =>
+    public void AddObserver(IKeyspaceObserver observer) =>
         Observer = Observer == null
             ? observer
-            : new KeyspaceObservers([.. Listening.Where(other => other != observer), observer]);
+            : new KeyspaceObservers([.. Observers.Where(other => other != observer), observer]);
 
     /// <summary>Unsubscribes an observer.</summary>
-    public void Ignore(IKeyspaceObserver observer)
+    public void RemoveObserver(IKeyspaceObserver observer)
     {
-        IKeyspaceObserver[] left = [.. Listening.Where(other => other != observer)];
+        IKeyspaceObserver[] left = [.. Observers.Where(other => other != observer)];
         Observer = left.Length > 1 ? new KeyspaceObservers(left) : left.FirstOrDefault();
     }
 
@@ -204,19 +204,19 @@ internal sealed class Databases
     /// Removes at most <paramref name="budget"/> keys that have expired at <see cref="Now"/>, in database order, so
     /// that every replica removes the same ones.
     /// </summary>
-    public void ExpireDue(int budget)
+    public void RemoveExpired(int budget)
     {
         if (EarliestExpiry >= Now)
             return;
-        while (budget > 0 && _dueTimes.FirstBefore(Now) is >= 0 and int index)
+        while (budget > 0 && _expiryTree.FirstBefore(Now) is >= 0 and int index)
         {
-            budget -= _used[index].ExpireDue(budget);
-            _dueTimes.Set(index, _used[index].EarliestExpiry);
+            budget -= _used[index].RemoveExpired(budget);
+            _expiryTree.Set(index, _used[index].EarliestExpiry);
         }
     }
 
     /// <summary>Records a database's first modification since <see cref="EndEntry"/>.</summary>
-    public void Changes(Keyspace keyspace) => _changed.Add(keyspace);
+    public void MarkModified(Keyspace keyspace) => _changed.Add(keyspace);
 
     /// <summary>
     /// Finishes applying a log entry: packs the values that it modified and updates the memory total.
@@ -224,30 +224,30 @@ internal sealed class Databases
     public void EndEntry()
     {
         foreach (Keyspace keyspace in _changed)
-            keyspace.PutBack();
+            keyspace.RepackModified();
         foreach (Keyspace keyspace in _changed)
         {
             keyspace.EndEntry();
-            Account(keyspace);
+            UpdateTotals(keyspace);
         }
 
         _changed.Clear();
     }
 
     /// <summary>
-    /// Whether <see cref="GiveBackMemory"/> could reclaim fragmented memory. Readable from any thread.
+    /// Whether <see cref="Defragment"/> could reclaim fragmented memory. Readable from any thread.
     /// </summary>
-    public bool HasHoles => Array.Exists(_used, static keyspace => keyspace.HasHoles);
+    public bool IsFragmented => Array.Exists(_used, static keyspace => keyspace.IsFragmented);
 
     /// <summary>
     /// Defragments for a fraction of a millisecond. Applying entries does this too; call it while the log is idle.
     /// </summary>
-    public void GiveBackMemory()
+    public void Defragment()
     {
         const int bytes = 64 * 1024;
         EndEntry(); // a node-local command may have modified a value
-        if (Array.Find(_used, static keyspace => keyspace.HasHoles) is { } keyspace)
-            keyspace.GiveBackMemory(bytes);
+        if (Array.Find(_used, static keyspace => keyspace.IsFragmented) is { } keyspace)
+            keyspace.Defragment(bytes);
     }
 
     /// <summary>Counts values that UNLINK and FLUSHALL ASYNC remove.</summary>
@@ -257,32 +257,32 @@ internal sealed class Databases
     public void Flush()
     {
         foreach (Keyspace keyspace in _used)
-            keyspace.Empty();
-        Observer?.Flushed();
+            keyspace.FlushSilently();
+        Observer?.OnFlushed();
     }
 
     /// <summary>
     /// Replaces all keys with those of <paramref name="loaded"/>, into which a snapshot was loaded. That instance must
     /// not be used afterwards.
     /// </summary>
-    public void TakeOver(Databases loaded)
+    public void ReplaceWith(Databases loaded)
     {
         foreach (Keyspace keyspace in loaded._used)
             _ = this[keyspace.Number];
         foreach (Keyspace keyspace in _used)
         {
-            keyspace.TakeOver(loaded[keyspace.Number]);
-            Account(keyspace);
+            keyspace.ReplaceWith(loaded[keyspace.Number]);
+            UpdateTotals(keyspace);
         }
 
         Now = loaded.Now;
-        Observer?.Flushed();
+        Observer?.OnFlushed();
     }
 
     /// <summary>Removes all of a client's watches.</summary>
     public void Unwatch(WatchSet watches)
     {
-        Watchers -= watches.Count > 0 && watches.IsOfClient ? 1 : 0;
+        Watchers -= watches.Count > 0 && watches.IsLocal ? 1 : 0;
         foreach (WatchedKeys keys in watches.Databases)
             this[keys.Database].Unwatch(keys, watches);
         watches.Clear();
@@ -318,7 +318,7 @@ internal sealed class Databases
     }
 
     /// <summary>Returns a database's index in the array, or the index at which to insert it.</summary>
-    private int PlaceOf(int number)
+    private int IndexOf(int number)
     {
         Keyspace[] used = _used;
         (int low, int high) = (0, used.Length);
@@ -332,14 +332,14 @@ internal sealed class Databases
     }
 
     /// <summary>Updates the earliest expiry and the memory total from one database.</summary>
-    private void Account(Keyspace keyspace)
+    private void UpdateTotals(Keyspace keyspace)
     {
-        _dueTimes.Set(keyspace.Place, keyspace.EarliestExpiry);
+        _expiryTree.Set(keyspace.Position, keyspace.EarliestExpiry);
         Volatile.Write(ref _usedMemory, _usedMemory + keyspace.TakeMemoryChange());
     }
 
-    private IReadOnlyList<IKeyspaceObserver> Listening =>
-        Observer is KeyspaceObservers several ? several.Listening : Observer is { } one ? [one] : [];
+    private IReadOnlyList<IKeyspaceObserver> Observers =>
+        Observer is KeyspaceObservers several ? several.Observers : Observer is { } one ? [one] : [];
 
     private long Sum(Func<Keyspace, long> selector) => _used.Sum(selector);
 }

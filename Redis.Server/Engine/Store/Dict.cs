@@ -53,7 +53,7 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
     public ref TValue ValueAt(int index)
     {
         if (IsShared)
-            Own(index);
+            EnsureUnshared(index);
         return ref At(index).Item.Value;
     }
 

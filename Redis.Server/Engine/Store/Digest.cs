@@ -29,7 +29,7 @@ internal struct Digest : IEquatable<Digest>
             all.AddUnordered(one);
         }
 
-        databases.Answers.AddTo(ref all, databases.Now);
+        databases.StoredReplies.AddTo(ref all, databases.Now);
         return all;
     }
 

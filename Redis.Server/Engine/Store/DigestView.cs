@@ -32,7 +32,7 @@ internal sealed class DigestView
     {
         (_databases, _now) = (databases, now);
         AddParts(parts);
-        _parts.Enqueue(AddAnswers(databases.Answers.Blocks()));
+        _parts.Enqueue(AddAnswers(databases.StoredReplies.Blocks()));
         databases.DigestedStrings = _strings;
         foreach (Keyspace keyspace in databases.Used)
             _sections.Enqueue(keyspace.BeginDigest(this));
@@ -88,7 +88,7 @@ internal sealed class DigestView
         key.Add(database);
         key.Add(keys.KeyAt(index));
         key.Add(expiry);
-        RedisValue apart = keys.ApartValueAt(index);
+        RedisValue apart = keys.OutOfLineValueAt(index);
         if (apart.FreezeString() is { } text)
         {
             _strings.Add(text);
@@ -154,16 +154,16 @@ internal sealed class DigestView
         }
     }
 
-    /// <summary>The expiry time is left out, because <see cref="OnceAnswers.ExpireBy"/> changes it in place.</summary>
+    /// <summary>The expiry time is left out, because <see cref="StoredReplies.ExpireBy"/> changes it in place.</summary>
     private int AddAnswer(ReadOnlySpan<byte> records)
     {
-        OnceAnswer answer = OnceAnswers.First(records);
-        if (answer.Until > _now)
+        StoredReply answer = StoredReplies.First(records);
+        if (answer.ExpiresAt > _now)
         {
             Digest one = default;
-            one.Add((long)answer.Sum);
+            one.Add((long)answer.Fingerprint);
             one.Add(answer.Token);
-            one.Add(answer.Answer);
+            one.Add(answer.Reply);
             _sum.AddUnordered(one);
         }
 

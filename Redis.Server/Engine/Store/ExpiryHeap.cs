@@ -54,7 +54,7 @@ internal sealed class ExpiryHeap
             slot = Count++;
         }
 
-        Settle(slot, new Item { At = at, Entry = entry });
+        Sift(slot, new Item { At = at, Entry = entry });
     }
 
     /// <summary>Removes the expiry of the key at index <paramref name="entry"/>; false if it had none.</summary>
@@ -67,14 +67,14 @@ internal sealed class ExpiryHeap
         key.ExpirySlot = 0;
         Count--;
         if (slot != Count)
-            Settle(slot, _items[Count]);
+            Sift(slot, _items[Count]);
         if (Count < _items.Length / 4)
             Array.Resize(ref _items, _items.Length / 2);
         return true;
     }
 
     /// <summary>Updates a heap item after its key moved to another index in the table.</summary>
-    public void Renumber(int slot, int entry) => _items[slot - 1].Entry = entry;
+    public void UpdateKeyIndex(int slot, int entry) => _items[slot - 1].Entry = entry;
 
     /// <summary>Empties the heap. The key table must be cleared with it.</summary>
     public void Clear()
@@ -83,7 +83,7 @@ internal sealed class ExpiryHeap
         _items = [];
     }
 
-    private void Settle(int slot, Item item)
+    private void Sift(int slot, Item item)
     {
         int start = slot;
         while (slot > 0 && Before(item, _items[(slot - 1) / Arity]))

@@ -38,7 +38,7 @@ internal sealed class ExpiryTable
     /// Whether the name has expired at <paramref name="now"/>. Like a key, it is still live in the millisecond of its
     /// expiry.
     /// </summary>
-    public bool IsDue(ReadOnlySpan<byte> name, long now)
+    public bool IsExpired(ReadOnlySpan<byte> name, long now)
     {
         long time = TimeOf(name);
         return time >= 0 && time < now;
@@ -68,7 +68,7 @@ internal sealed class ExpiryTable
     }
 
     /// <summary>Counts the names that have expired at <paramref name="now"/>.</summary>
-    public int CountDue(long now) => _order.CountBelow(new ScoreBound(now, isAfter: false));
+    public int CountExpired(long now) => _order.CountBelow(new ScoreBound(now, isAfter: false));
 
     public ExpiryTable Clone()
     {

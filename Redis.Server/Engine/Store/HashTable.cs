@@ -24,7 +24,7 @@ internal abstract class HashTable<TItem>
     private const int ShrinkingStep = 16;
 
     // This object, and the headers of the arrays of chunks and buckets.
-    private const int OwnBytes = 72 + 2 * ArrayHeader;
+    private const int OverheadBytes = 72 + 2 * ArrayHeader;
     private const int ArrayHeader = 24;
 
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
@@ -61,13 +61,13 @@ internal abstract class HashTable<TItem>
             int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
             // Only the first chunk starts small.
             long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
-            return OwnBytes + entries * Unsafe.SizeOf<Entry>() + (8L * chunks.Length) + ((long)count * ArrayHeader)
+            return OverheadBytes + entries * Unsafe.SizeOf<Entry>() + (8L * chunks.Length) + ((long)count * ArrayHeader)
                 + 4L * (_buckets.Length + (_target?.Length ?? 0));
         }
     }
 
     /// <summary>The average table overhead per entry: the entry itself and one to two buckets.</summary>
-    public static int BytesAnEntry => Unsafe.SizeOf<Entry>() + 6;
+    public static int BytesPerEntry => Unsafe.SizeOf<Entry>() + 6;
 
     /// <summary>Whether an incremental rehash is in progress.</summary>
     public bool IsRehashing => _target != null;
@@ -80,7 +80,7 @@ internal abstract class HashTable<TItem>
     /// </summary>
     /// <param name="hashes">At most 32 hashes.</param>
     /// <param name="links">Receives, for each hash, the index + 1 of the first entry with that hash, or 0.</param>
-    public void FindTogether(ReadOnlySpan<uint> hashes, Span<int> links)
+    public void FindBatch(ReadOnlySpan<uint> hashes, Span<int> links)
     {
         for (int i = 0; i < hashes.Length; i++)
             links[i] = Bucket(hashes[i]);
@@ -113,8 +113,8 @@ internal abstract class HashTable<TItem>
     {
         if (_isShared != null)
         {
-            Own(index);
-            Own(Count - 1);
+            EnsureUnshared(index);
+            EnsureUnshared(Count - 1);
         }
 
         ref Entry entry = ref At(index);
@@ -135,11 +135,11 @@ internal abstract class HashTable<TItem>
             RemoveLastChunk();
         if (_target == null && _buckets.Length > MinBuckets && Count < _buckets.Length / 8)
             StartRehash(Math.Max(MinBuckets, (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, 1))));
-        Step();
+        RehashStep();
     }
 
-    /// <summary>Permutes the entries: entry i moves to index <paramref name="numbers"/>[i].</summary>
-    public virtual void Renumber(ReadOnlySpan<int> numbers)
+    /// <summary>Permutes the entries: entry i moves to index <paramref name="indexes"/>[i].</summary>
+    public virtual void Permute(ReadOnlySpan<int> indexes)
     {
         Entry[][] old = _chunks;
         int count = Count;
@@ -149,7 +149,7 @@ internal abstract class HashTable<TItem>
         _buckets = new int[_target?.Length ?? _buckets.Length];
         _target = null;
         for (int i = 0; i < count; i++)
-            At(numbers[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
+            At(indexes[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
         // The result is the same as if they had been added in this order.
         for (int i = 0; i < count; i++)
         {
@@ -240,11 +240,11 @@ internal abstract class HashTable<TItem>
     {
         if (_target == null && Count >= _buckets.Length && _buckets.Length < 1 << 30)
             StartRehash(_buckets.Length * 2);
-        Step();
+        RehashStep();
         int index = Count;
-        EnsureRoom(index);
+        EnsureCapacity(index);
         if (_isShared != null)
-            Own(index);
+            EnsureUnshared(index);
         ref Entry entry = ref At(index);
         entry.Item = item;
         entry.Hash = hash;
@@ -269,7 +269,7 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>Copies the chunk that contains an index if it is shared with a frozen copy.</summary>
-    protected void Own(int index)
+    protected void EnsureUnshared(int index)
     {
         int chunk = index >> ChunkBits;
         if (chunk >= _isShared!.Length || !_isShared[chunk])
@@ -300,7 +300,7 @@ internal abstract class HashTable<TItem>
         }
     }
 
-    private void EnsureRoom(int index)
+    private void EnsureCapacity(int index)
     {
         int chunk = index >> ChunkBits;
         if (chunk == _chunkCount)
@@ -338,7 +338,7 @@ internal abstract class HashTable<TItem>
         _migrated = 0;
     }
 
-    private void Step()
+    private void RehashStep()
     {
         if (_target == null)
             return;

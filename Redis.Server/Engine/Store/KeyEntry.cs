@@ -1,12 +1,12 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The 12-byte table entry of one key. Its name and value are in a record, or in an <see cref="ApartValue"/> (see
+/// The 12-byte table entry of one key. Its name and value are in a record, or in an <see cref="OutOfLineValue"/> (see
 /// <see cref="KeyTable"/>).
 /// </summary>
 internal struct KeyEntry
 {
-    private const uint ApartFlag = 1u << 31;
+    private const uint OutOfLineFlag = 1u << 31;
 
     /// <summary>The key's position in the <see cref="ExpiryHeap"/> plus 1, or 0 if it does not expire.</summary>
     public int ExpirySlot;
@@ -18,7 +18,7 @@ internal struct KeyEntry
 
     private byte _accessHigh;
     private ushort _accessLow;
-    private uint _place;
+    private uint _location;
 
     /// <summary>
     /// The last access time in seconds, truncated to 24 bits, for OBJECT IDLETIME. It is local to this node and not
@@ -34,20 +34,20 @@ internal struct KeyEntry
         }
     }
 
-    /// <summary>Whether the value is an <see cref="ApartValue"/> instead of being packed in a record.</summary>
-    public readonly bool IsApart => (_place & ApartFlag) != 0;
+    /// <summary>Whether the value is an <see cref="OutOfLineValue"/> instead of being packed in a record.</summary>
+    public readonly bool IsOutOfLine => (_location & OutOfLineFlag) != 0;
 
-    /// <summary>The address of the record with the name and value, unless <see cref="IsApart"/>.</summary>
+    /// <summary>The address of the record with the name and value, unless <see cref="IsOutOfLine"/>.</summary>
     public uint Record
     {
-        readonly get => _place;
-        set => _place = value;
+        readonly get => _location;
+        set => _location = value;
     }
 
-    /// <summary>The index of the <see cref="ApartValue"/>, if <see cref="IsApart"/>.</summary>
-    public int Apart
+    /// <summary>The index of the <see cref="OutOfLineValue"/>, if <see cref="IsOutOfLine"/>.</summary>
+    public int OutOfLineIndex
     {
-        readonly get => (int)(_place & ~ApartFlag);
-        set => _place = (uint)value | ApartFlag;
+        readonly get => (int)(_location & ~OutOfLineFlag);
+        set => _location = (uint)value | OutOfLineFlag;
     }
 }

@@ -4,19 +4,19 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The keys and values of a database. A key with a small value is packed into one record of a <see cref="RecordArena"/>
-/// and needs no heap object. Any other value is stored out of line, as an <see cref="ApartValue"/>. A small collection
+/// and needs no heap object. Any other value is stored out of line, as an <see cref="OutOfLineValue"/>. A small collection
 /// is also out of line while a log entry modifies it, and is packed again when that entry has been applied.
 /// </summary>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
     // Bytes of records moved per log entry during defragmentation.
-    private const int MoveStep = 512;
+    private const int DefragmentStepBytes = 512;
 
     private readonly RecordArena _records;
-    private readonly ApartValues _apart = new();
-    private readonly List<int> _changing = [];
-    private readonly int[] _prefetched = new int[Prefetch.MostKeys];
-    private long _apartBytes;
+    private readonly OutOfLineValues _outOfLine = new();
+    private readonly List<int> _modified = [];
+    private readonly int[] _prefetched = new int[Prefetch.MaxKeys];
+    private long _outOfLineBytes;
 
     public KeyTable()
         : this(new RecordArena())
@@ -26,7 +26,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public KeyTable(RecordArena records) => _records = records;
 
     /// <summary>The bytes used by keys and values. Readable from any thread.</summary>
-    public long DataBytes => _records.UsedBytes + _apartBytes;
+    public long DataBytes => _records.UsedBytes + _outOfLineBytes;
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => IndexOf(key, HashOf(key));
@@ -50,8 +50,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>Returns the key's index, adding the key without a value if it is absent.</summary>
     /// <param name="key">The key's name.</param>
     /// <param name="existed">Whether the key already existed.</param>
-    /// <param name="room">The expected size of a new key's value, to reserve in its record.</param>
-    public int GetOrAdd(ReadOnlySpan<byte> key, out bool existed, int room = 0)
+    /// <param name="valueSizeHint">The expected size of a new key's value, to reserve in its record.</param>
+    public int GetOrAdd(ReadOnlySpan<byte> key, out bool existed, int valueSizeHint = 0)
     {
         uint hash = HashOf(key);
         int index = IndexOf(key, hash);
@@ -59,8 +59,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (existed)
             return index;
         KeyEntry entry = default;
-        if (!TryAddRecord(ref entry, key, RecordKind.None, 0, Math.Min(room, RecordHeader.MostBytes)))
-            entry.Apart = AddApart(default, RecordArena.Nowhere, key.ToArray(), Count);
+        if (!TryAddRecord(ref entry, key, RecordKind.None, 0, Math.Min(valueSizeHint, RecordHeader.MaxBytes)))
+            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), Count);
         return Add(entry, hash);
     }
 
@@ -70,8 +70,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         uint hash = HashOf(key);
         if (IndexOf(key, hash) >= 0)
             return -1;
-        Span<byte> scratch = stackalloc byte[PackedForm.MostIntegerBytes];
-        PackedForm form = value.Pack(scratch);
+        Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
+        PackedValue form = value.Pack(scratch);
         KeyEntry entry = default;
         if (form.FitsRecord && TryAddRecord(ref entry, key, form.Kind, form.Tag, form.Bytes.Length))
         {
@@ -79,9 +79,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
         else
         {
-            int number = AddApart(value, RecordArena.Nowhere, key, Count);
-            entry.Apart = number;
-            Account(ref _apart[number]);
+            int number = AddOutOfLine(value, RecordArena.NullAddress, key, Count);
+            entry.OutOfLineIndex = number;
+            UpdateMemory(ref _outOfLine[number]);
         }
 
         return Add(entry, hash);
@@ -91,22 +91,22 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public RedisValue ValueAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        return entry.IsApart ? _apart[entry.Apart].Value : ValueIn(entry.Record);
+        return entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Value : ValueIn(entry.Record);
     }
 
     /// <summary>Returns the value at an index, for modification in place.</summary>
-    public RedisValue ValueForChange(int index)
+    public RedisValue ValueForWrite(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        if (entry.IsApart)
+        if (entry.IsOutOfLine)
         {
-            Changing(entry.Apart);
-            return _apart[entry.Apart].Value;
+            MarkModified(entry.OutOfLineIndex);
+            return _outOfLine[entry.OutOfLineIndex].Value;
         }
 
         RedisValue value = ValueIn(entry.Record);
         if (value.Object is not null)
-            SetApart(ref entry, index, value);
+            SetOutOfLine(ref entry, index, value);
         return value;
     }
 
@@ -114,72 +114,72 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// Like <see cref="ValueAt"/>, but returns none for a value packed in a record. Those are never large, streams, or
     /// hashes with expiring fields.
     /// </summary>
-    public RedisValue ApartValueAt(int index)
+    public RedisValue OutOfLineValueAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        return entry.IsApart ? _apart[entry.Apart].Value : default;
+        return entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Value : default;
     }
 
     /// <summary>Replaces the value at an index, or stores one that was modified in place.</summary>
     public void SetValue(int index, in RedisValue value)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        Span<byte> scratch = stackalloc byte[PackedForm.MostIntegerBytes];
+        Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         // A value that may still be modified through this reference is not packed until the log entry ends.
-        if (!value.CanChange && value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref entry, form))
+        if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref entry, form))
             return;
-        if (!entry.IsApart)
+        if (!entry.IsOutOfLine)
         {
-            SetApart(ref entry, index, value.IsInRecord ? value.Clone() : value);
+            SetOutOfLine(ref entry, index, value.IsInRecord ? value.Clone() : value);
             return;
         }
 
-        _apart[entry.Apart].Value = value.IsInRecord ? value.Clone() : value;
-        Changing(entry.Apart);
+        _outOfLine[entry.OutOfLineIndex].Value = value.IsInRecord ? value.Clone() : value;
+        MarkModified(entry.OutOfLineIndex);
     }
 
     /// <summary>Sets the value at an index to a string, reusing the memory of the previous string if it fits.</summary>
-    public void SetString(int index, PackedForm form)
+    public void SetString(int index, PackedValue form)
     {
         ref KeyEntry entry = ref EntryAt(index);
         if (form.FitsRecord && TrySetRecord(ref entry, form))
             return;
-        if (entry.IsApart && _apart[entry.Apart].Value.CanHold(form))
-            _apart[entry.Apart].Value = _apart[entry.Apart].Value.Overwrite(form);
+        if (entry.IsOutOfLine && _outOfLine[entry.OutOfLineIndex].Value.CanHold(form))
+            _outOfLine[entry.OutOfLineIndex].Value = _outOfLine[entry.OutOfLineIndex].Value.Overwrite(form);
         else
-            SetValue(index, RedisValue.FromForm(form));
+            SetValue(index, RedisValue.FromPacked(form));
     }
 
     public override void RemoveAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        if (entry.IsApart)
-            RemoveApart(entry.Apart);
+        if (entry.IsOutOfLine)
+            RemoveOutOfLine(entry.OutOfLineIndex);
         else
             _records.Free(entry.Record);
         base.RemoveAt(index);
-        if (index < Count && EntryAt(index) is { IsApart: true } moved)
-            _apart[moved.Apart].Entry = index;
+        if (index < Count && EntryAt(index) is { IsOutOfLine: true } moved)
+            _outOfLine[moved.OutOfLineIndex].Entry = index;
     }
 
-    public override void Renumber(ReadOnlySpan<int> numbers)
+    public override void Permute(ReadOnlySpan<int> indexes)
     {
-        base.Renumber(numbers);
+        base.Permute(indexes);
         for (int i = 0; i < Count; i++)
         {
-            if (EntryAt(i) is { IsApart: true } entry)
-                _apart[entry.Apart].Entry = i;
+            if (EntryAt(i) is { IsOutOfLine: true } entry)
+                _outOfLine[entry.OutOfLineIndex].Entry = i;
         }
     }
 
     /// <summary>
     /// The first phase of finishing a log entry: packs the small values that it modified back into records.
     /// </summary>
-    public void PutBack()
+    public void RepackModified()
     {
-        foreach (int number in _changing)
-            Settle(number);
-        _changing.Clear();
+        foreach (int number in _modified)
+            Repack(number);
+        _modified.Clear();
     }
 
     /// <summary>
@@ -188,24 +188,24 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     public void EndEntry()
     {
-        PutBack();
+        RepackModified();
         _records.Recycle();
-        if (HasHoles)
-            MoveTogether(MoveStep);
+        if (IsFragmented)
+            Defragment(DefragmentStepBytes);
     }
 
-    /// <summary>Whether <see cref="MoveTogether"/> could reclaim memory. Readable from any thread.</summary>
-    public bool HasHoles => _records.IsSparse || _records.IsEmptying;
+    /// <summary>Whether <see cref="Defragment"/> could reclaim memory. Readable from any thread.</summary>
+    public bool IsFragmented => _records.IsFragmented || _records.IsEvacuating;
 
     /// <summary>
     /// Defragments: moves about <paramref name="bytes"/> of records out of old blocks, which are released once empty.
     /// Call it only between log entries.
     /// </summary>
-    public void MoveTogether(int bytes)
+    public void Defragment(int bytes)
     {
-        if (!_records.IsEmptying)
-            _records.BeginToEmpty();
-        while (bytes > 0 && _records.TryTakeLeaving(out uint record))
+        if (!_records.IsEvacuating)
+            _records.BeginEvacuation();
+        while (bytes > 0 && _records.TryGetNextToEvacuate(out uint record))
         {
             bytes -= _records.HeaderAt(record).Units * RecordArena.Unit;
             if (!_records.TryMove(record, out uint copy))
@@ -221,15 +221,15 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public long BytesOf(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        return BytesAnEntry +
-            (entry.IsApart ? _apart[entry.Apart].Bytes : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
+        return BytesPerEntry +
+            (entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Bytes : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
     }
 
     /// <summary>Prefetches the records or out-of-line slots of the keys with these hashes.</summary>
     public void PrefetchValues(ReadOnlySpan<uint> hashes)
     {
         Span<int> links = _prefetched.AsSpan(0, hashes.Length);
-        FindTogether(hashes, links);
+        FindBatch(hashes, links);
         foreach (int link in links)
         {
             if (link != 0)
@@ -241,8 +241,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public void PrefetchValue(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        if (entry.IsApart)
-            Prefetch.Struct(ref _apart[entry.Apart]);
+        if (entry.IsOutOfLine)
+            Prefetch.Struct(ref _outOfLine[entry.OutOfLineIndex]);
         else
             _records.PrefetchAt(entry.Record);
     }
@@ -263,9 +263,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private ReadOnlySpan<byte> NameOf(in KeyEntry entry) =>
-        entry.IsApart ? NameOf(in _apart[entry.Apart]) : _records.NameAt(entry.Record);
+        entry.IsOutOfLine ? NameOf(in _outOfLine[entry.OutOfLineIndex]) : _records.NameAt(entry.Record);
 
-    private ReadOnlySpan<byte> NameOf(in ApartValue apart) => apart.Name ?? _records.NameAt(apart.Record);
+    private ReadOnlySpan<byte> NameOf(in OutOfLineValue apart) => apart.Name ?? _records.NameAt(apart.Record);
 
     private RedisValue ValueIn(uint record)
     {
@@ -274,18 +274,18 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         {
             RecordKind.Text => RedisValue.InRecord(block, start, header.ValueLength, header.Tag),
             RecordKind.Integer =>
-                RedisValue.FromInteger(PackedForm.ReadInteger(block.AsSpan(start, header.ValueLength))),
+                RedisValue.FromInteger(PackedValue.ReadInteger(block.AsSpan(start, header.ValueLength))),
             RecordKind.None => default,
-            _ => new RedisValue(PackedForm.Open(header.Kind, header.Tag, block, start, header.ValueRoom)),
+            _ => new RedisValue(PackedValue.Open(header.Kind, header.Tag, block, start, header.ValueCapacity)),
         };
     }
 
     private bool TryAddRecord(ref KeyEntry entry, ReadOnlySpan<byte> name, RecordKind kind, byte tag, int valueLength)
     {
-        if (name.Length > RecordHeader.MostBytes)
+        if (name.Length > RecordHeader.MaxBytes)
             return false;
         uint record = _records.Add(new RecordHeader(kind, tag, name.Length, valueLength), name);
-        if (record == RecordArena.Nowhere)
+        if (record == RecordArena.NullAddress)
             return false;
         entry.Record = record;
         return true;
@@ -295,10 +295,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// Stores a value in the key's record, or in a new record if the size differs. Returns false if no record can be
     /// allocated.
     /// </summary>
-    private bool TrySetRecord(ref KeyEntry entry, PackedForm form)
+    private bool TrySetRecord(ref KeyEntry entry, PackedValue form)
     {
-        uint former = entry.IsApart ? _apart[entry.Apart].Record : entry.Record;
-        if (former != RecordArena.Nowhere)
+        uint former = entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Record : entry.Record;
+        if (former != RecordArena.NullAddress)
         {
             RecordHeader header = _records.HeaderAt(former);
             RecordHeader wanted = new(form.Kind, form.Tag, header.NameLength, form.Bytes.Length);
@@ -309,10 +309,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
                 Span<byte> value = _records.ValueAt(former);
                 if (!Unsafe.AreSame(in value.GetPinnableReference(), in form.Bytes.GetPinnableReference()))
                     form.Bytes.CopyTo(value);
-                if (entry.IsApart)
+                if (entry.IsOutOfLine)
                 {
-                    _apart[entry.Apart].Record = RecordArena.Nowhere;
-                    RemoveApart(entry.Apart);
+                    _outOfLine[entry.OutOfLineIndex].Record = RecordArena.NullAddress;
+                    RemoveOutOfLine(entry.OutOfLineIndex);
                     entry.Record = former;
                 }
 
@@ -324,68 +324,68 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (!TryAddRecord(ref changed, NameOf(in entry), form.Kind, form.Tag, form.Bytes.Length))
             return false;
         form.Bytes.CopyTo(_records.ValueAt(changed.Record));
-        if (entry.IsApart)
-            RemoveApart(entry.Apart);
+        if (entry.IsOutOfLine)
+            RemoveOutOfLine(entry.OutOfLineIndex);
         else
             _records.Free(entry.Record);
         entry = changed;
         return true;
     }
 
-    private int AddApart(in RedisValue value, uint record, byte[]? name, int index)
+    private int AddOutOfLine(in RedisValue value, uint record, byte[]? name, int index)
     {
-        int number = _apart.Add();
-        _apart[number] = new ApartValue { Value = value, Record = record, Name = name, Entry = index };
+        int number = _outOfLine.Add();
+        _outOfLine[number] = new OutOfLineValue { Value = value, Record = record, Name = name, Entry = index };
         return number;
     }
 
-    private void SetApart(ref KeyEntry entry, int index, in RedisValue value)
+    private void SetOutOfLine(ref KeyEntry entry, int index, in RedisValue value)
     {
-        entry.Apart = AddApart(value, entry.Record, null, index);
-        Changing(entry.Apart);
+        entry.OutOfLineIndex = AddOutOfLine(value, entry.Record, null, index);
+        MarkModified(entry.OutOfLineIndex);
     }
 
-    private void RemoveApart(int number)
+    private void RemoveOutOfLine(int number)
     {
-        ref ApartValue apart = ref _apart[number];
-        _apartBytes -= apart.Bytes;
-        if (apart.Record != RecordArena.Nowhere)
+        ref OutOfLineValue apart = ref _outOfLine[number];
+        _outOfLineBytes -= apart.Bytes;
+        if (apart.Record != RecordArena.NullAddress)
             _records.Free(apart.Record);
-        _apart.Remove(number);
+        _outOfLine.Remove(number);
     }
 
-    private void Changing(int number)
+    private void MarkModified(int number)
     {
-        if (_changing.Count == 0 || _changing[^1] != number)
-            _changing.Add(number);
+        if (_modified.Count == 0 || _modified[^1] != number)
+            _modified.Add(number);
     }
 
     /// <summary>
     /// Packs a modified value into a record if it is small enough; otherwise detaches it from its old record.
     /// </summary>
-    private void Settle(int number)
+    private void Repack(int number)
     {
-        ref ApartValue apart = ref _apart[number];
+        ref OutOfLineValue apart = ref _outOfLine[number];
         if (apart.Entry < 0)
             return; // the value was removed or has already been repacked
-        Span<byte> scratch = stackalloc byte[PackedForm.MostIntegerBytes];
+        Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         if (apart.Value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref EntryAt(apart.Entry), form))
             return;
-        apart.Value.Object?.LeaveRecord();
+        apart.Value.Object?.DetachFromRecord();
         if (apart.Name is null)
         {
             apart.Name = _records.NameAt(apart.Record).ToArray();
             _records.Free(apart.Record);
-            apart.Record = RecordArena.Nowhere;
+            apart.Record = RecordArena.NullAddress;
         }
 
-        Account(ref apart);
+        UpdateMemory(ref apart);
     }
 
-    private void Account(ref ApartValue apart)
+    private void UpdateMemory(ref OutOfLineValue apart)
     {
-        long bytes = Unsafe.SizeOf<ApartValue>() + HeapSize.Array(apart.Name!.Length) + apart.Value.MemoryBytes;
-        _apartBytes += bytes - apart.Bytes;
+        long bytes = Unsafe.SizeOf<OutOfLineValue>() + HeapSize.Array(apart.Name!.Length) + apart.Value.MemoryBytes;
+        _outOfLineBytes += bytes - apart.Bytes;
         apart.Bytes = bytes;
     }
 }

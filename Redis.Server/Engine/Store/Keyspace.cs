@@ -18,7 +18,7 @@ internal sealed class Keyspace
     private DigestSection? _digest;
     private WatchTable? _watched;
     private long _accounted;
-    private bool _isChanging;
+    private bool _isModified;
 
     public Keyspace(Databases databases, int number)
     {
@@ -31,7 +31,7 @@ internal sealed class Keyspace
     public int Number { get; }
 
     /// <summary>The index of this database in <see cref="Databases.Used"/>.</summary>
-    public int Place { get; set; }
+    public int Position { get; set; }
 
     /// <summary>The number of keys, including expired ones that are not yet removed (DBSIZE).</summary>
     public int Count => _keys.Count;
@@ -89,14 +89,14 @@ internal sealed class Keyspace
     public RedisValue Find(ReadOnlySpan<byte> key)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
-        if (Unsafe.IsNullRef(ref entry) || IsGone(in entry, index))
+        if (Unsafe.IsNullRef(ref entry) || AppearsAbsent(in entry, index))
         {
-            Answered(key, isFound: false);
+            RecordLookup(key, isFound: false);
             return default;
         }
 
         Hits++;
-        if (!_databases.LeavesAccessTimes)
+        if (!_databases.IsNoTouch)
             entry.AccessSeconds = _databases.AccessSeconds;
         return _keys.ValueAt(index);
     }
@@ -104,12 +104,12 @@ internal sealed class Keyspace
     /// <summary>
     /// Counts a hit or miss for a command that does its own lookup, and optionally publishes a keymiss event.
     /// </summary>
-    public void Answered(ReadOnlySpan<byte> key, bool isFound, bool tells = true)
+    public void RecordLookup(ReadOnlySpan<byte> key, bool isFound, bool notifiesMiss = true)
     {
         Hits += isFound ? 1 : 0;
         Misses += isFound ? 0 : 1;
-        if (tells && !isFound)
-            _databases.Observer?.Event(Number, EventClass.KeyMiss, "keymiss"u8, key);
+        if (notifiesMiss && !isFound)
+            _databases.Observer?.OnEvent(Number, EventClass.KeyMiss, "keymiss"u8, key);
     }
 
     /// <summary>
@@ -119,7 +119,7 @@ internal sealed class Keyspace
     public RedisValue Peek(ReadOnlySpan<byte> key)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
-        return Unsafe.IsNullRef(ref entry) || IsGone(in entry, index) ? default : _keys.ValueAt(index);
+        return Unsafe.IsNullRef(ref entry) || AppearsAbsent(in entry, index) ? default : _keys.ValueAt(index);
     }
 
     /// <summary>Returns the key's value for modifying in place; none if absent. Removes an expired key.</summary>
@@ -135,24 +135,24 @@ internal sealed class Keyspace
         if (entry < 0)
             return default;
         ref KeyEntry found = ref _keys.EntryAt(entry);
-        if (IsGone(in found, entry))
+        if (AppearsAbsent(in found, entry))
         {
             Expire(entry);
             entry = -1;
             return default;
         }
 
-        Changes(entry);
-        if (!_databases.LeavesAccessTimes)
+        BeforeModify(entry);
+        if (!_databases.IsNoTouch)
             found.AccessSeconds = _databases.AccessSeconds;
-        return _keys.ValueForChange(entry);
+        return _keys.ValueForWrite(entry);
     }
 
     /// <summary>
     /// Returns the buffer of a string that was found for writing, after saving the range to be modified for any
     /// snapshot in progress.
     /// </summary>
-    public Span<byte> BufferForChange(in RedisValue value, int start, int count)
+    public Span<byte> BufferForWrite(in RedisValue value, int start, int count)
     {
         _databases.FrozenStrings?.Save(value.Buffer, start, count);
         _databases.DigestedStrings?.Save(value.Buffer, start, count);
@@ -176,17 +176,17 @@ internal sealed class Keyspace
         if (isNew)
         // As in Redis, only a new key wakes blocked clients.
         {
-            _databases.Blocked.KeyAppeared(Number, key);
+            _databases.Blocked.SignalKeyAsReady(Number, key);
         }
 
         if (value.Object is HashValue { Expiry: not null } hash)
-            WatchFields(key, hash);
+            ScheduleFieldExpiry(key, hash);
     }
 
     /// <summary>Sets a key to a string, reusing the previous value's memory if it fits.</summary>
     public void SetString(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool keepExpiry = false)
     {
-        PackedForm form = PackedForm.OfString(value, stackalloc byte[PackedForm.MostIntegerBytes]);
+        PackedValue form = PackedValue.FromString(value, stackalloc byte[PackedValue.MaxIntegerBytes]);
         int entry = Prepare(key, RedisType.String, keepExpiry, out _, form.Bytes.Length);
         _keys.SetString(entry, form);
     }
@@ -200,13 +200,13 @@ internal sealed class Keyspace
         int entry = _keys.IndexOf(key);
         if (entry < 0)
             return false;
-        if (IsGone(in _keys.EntryAt(entry), entry))
+        if (AppearsAbsent(in _keys.EntryAt(entry), entry))
         {
             Expire(entry);
             return false;
         }
 
-        if (isLazy && _keys.ApartValueAt(entry).Object is { Pieces: > lazyFreeThreshold })
+        if (isLazy && _keys.OutOfLineValueAt(entry).Object is { FreeEffort: > lazyFreeThreshold })
             _databases.CountLazilyFreed(1);
         RemoveEntry(entry);
         return true;
@@ -225,7 +225,7 @@ internal sealed class Keyspace
     public void SetExpiry(ReadOnlySpan<byte> key, long at)
     {
         int entry = _keys.IndexOf(key);
-        Changes(entry);
+        BeforeModify(entry);
         _expiries.Set(entry, at);
     }
 
@@ -235,7 +235,7 @@ internal sealed class Keyspace
         int entry = _keys.IndexOf(key);
         if (entry < 0)
             return false;
-        Changes(entry);
+        BeforeModify(entry);
         return _expiries.Remove(entry);
     }
 
@@ -244,7 +244,7 @@ internal sealed class Keyspace
     /// earliest first, and returns their number. The choice depends only on expiry times and names, so it is the same
     /// on every replica.
     /// </summary>
-    public int ExpireDue(int budget)
+    public int RemoveExpired(int budget)
     {
         int expired = 0;
         while (expired < budget && _expiries.EarliestTime < _databases.Now)
@@ -260,8 +260,8 @@ internal sealed class Keyspace
         return expired;
     }
 
-    /// <summary>Reschedules a hash for <see cref="ExpireDue"/> after the expiry times of its fields changed.</summary>
-    public void WatchFields(ReadOnlySpan<byte> key, HashValue hash)
+    /// <summary>Reschedules a hash for <see cref="RemoveExpired"/> after the expiry times of its fields changed.</summary>
+    public void ScheduleFieldExpiry(ReadOnlySpan<byte> key, HashValue hash)
     {
         if (hash.Expiry is { } fields)
             _fieldExpiries.Set(key, fields.Earliest);
@@ -272,19 +272,19 @@ internal sealed class Keyspace
     /// <summary>Removes all keys (FLUSHDB).</summary>
     public void Flush()
     {
-        Empty();
-        _databases.Observer?.Flushed();
+        FlushSilently();
+        _databases.Observer?.OnFlushed();
     }
 
     /// <summary>Like <see cref="Flush"/>, but without notifying observers.</summary>
-    public void Empty()
+    public void FlushSilently()
     {
-        _databases.Blocked.AllKeysGo(Number);
+        _databases.Blocked.OnFlushing(Number);
         Clear();
     }
 
     /// <summary>Enables or disables the <see cref="Slots"/> index.</summary>
-    public void IndexSlots(bool isWanted) => Slots = isWanted ? Slots ?? new SlotIndex(_keys) : null;
+    public void IndexSlots(bool isEnabled) => Slots = isEnabled ? Slots ?? new SlotIndex(_keys) : null;
 
     /// <summary>Presizes an empty keyspace for a number of keys.</summary>
     public void Reserve(int keys) => _keys.Reserve(keys);
@@ -298,12 +298,12 @@ internal sealed class Keyspace
         int entry = _keys.TryAdd(key, value);
         if (entry < 0)
             return false;
-        Changes();
+        BeforeModify();
         ref KeyEntry added = ref _keys.EntryAt(entry);
         added.AccessSeconds = _databases.AccessSeconds;
         added.SnapshotEpoch = SnapshotEpoch;
         if (value.Object is HashValue { Expiry: not null } hash)
-            WatchFields(key, hash);
+            ScheduleFieldExpiry(key, hash);
         if (expiry >= 0)
             _expiries.Set(entry, expiry);
         return true;
@@ -313,14 +313,14 @@ internal sealed class Keyspace
     /// Replaces all keys with those of <paramref name="loaded"/>, into which a snapshot was loaded. That instance must
     /// not be used afterwards.
     /// </summary>
-    public void TakeOver(Keyspace loaded)
+    public void ReplaceWith(Keyspace loaded)
     {
-        _watched?.KeysChange(loaded);
+        _watched?.OnSwapping(loaded);
         Clear();
         _keys = loaded._keys;
         _expiries = loaded._expiries;
         _fieldExpiries = loaded._fieldExpiries;
-        RenewIndex();
+        RebuildSlotIndex();
     }
 
     /// <summary>
@@ -329,12 +329,12 @@ internal sealed class Keyspace
     /// </summary>
     public void Swap(Keyspace other)
     {
-        _databases.Blocked.KeysChange(Number, this, other);
-        _databases.Blocked.KeysChange(other.Number, other, this);
-        _watched?.KeysChange(other);
-        other._watched?.KeysChange(this);
-        Changes();
-        other.Changes();
+        _databases.Blocked.OnSwapping(Number, this, other);
+        _databases.Blocked.OnSwapping(other.Number, other, this);
+        _watched?.OnSwapping(other);
+        other._watched?.OnSwapping(this);
+        BeforeModify();
+        other.BeforeModify();
         (_keys, other._keys) = (other._keys, _keys);
         (_expiries, other._expiries) = (other._expiries, _expiries);
         (_fieldExpiries, other._fieldExpiries) = (other._fieldExpiries, _fieldExpiries);
@@ -346,27 +346,27 @@ internal sealed class Keyspace
     /// <summary>
     /// Reports that a key was modified, created or deleted, which marks its watches dirty (Redis's signalModifiedKey).
     /// </summary>
-    public void Modified(ReadOnlySpan<byte> key)
+    public void SignalModified(ReadOnlySpan<byte> key)
     {
         _databases.ChangedKeys++;
-        _watched?.Modified(key);
-        _databases.Observer?.Modified(key);
+        _watched?.OnModified(key);
+        _databases.Observer?.OnModified(key);
     }
 
     /// <summary>Reports that an expired field of the hash at <paramref name="key"/> is about to be removed.</summary>
-    public void FieldExpires(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
+    public void OnFieldExpiring(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         ExpiredFields++;
-        _databases.Observer?.FieldExpires(Number, key, field);
+        _databases.Observer?.OnFieldExpiring(Number, key, field);
     }
 
     /// <summary>
     /// Adds a changed field to the next hash notification. Returns <paramref name="isChanged"/>.
     /// </summary>
-    public bool NoteField(ReadOnlySpan<byte> field, bool isChanged = true)
+    public bool AddChangedField(ReadOnlySpan<byte> field, bool isChanged = true)
     {
         if (isChanged)
-            _databases.Observer?.FieldChanged(field);
+            _databases.Observer?.OnFieldChanged(field);
         return isChanged;
     }
 
@@ -382,17 +382,17 @@ internal sealed class Keyspace
 
     /// <summary>A keyspace notification, such as (String, "set", key).</summary>
     public void Notify(EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key) =>
-        _databases.Observer?.Event(Number, kind, name, key);
+        _databases.Observer?.OnEvent(Number, kind, name, key);
 
-    /// <summary><see cref="Modified"/> and <see cref="Notify"/> in one.</summary>
-    public void Modified(ReadOnlySpan<byte> key, EventClass kind, ReadOnlySpan<byte> name)
+    /// <summary><see cref="SignalModified"/> and <see cref="Notify"/> in one.</summary>
+    public void SignalModified(ReadOnlySpan<byte> key, EventClass kind, ReadOnlySpan<byte> name)
     {
         _databases.ChangedKeys++;
-        _watched?.Modified(key);
+        _watched?.OnModified(key);
         if (_databases.Observer is not { } observer)
             return;
-        observer.Modified(key);
-        observer.Event(Number, kind, name, key);
+        observer.OnModified(key);
+        observer.OnEvent(Number, kind, name, key);
     }
 
     /// <summary>Watches a key, so that later modifications mark <paramref name="watches"/> dirty.</summary>
@@ -439,7 +439,7 @@ internal sealed class Keyspace
     }
 
     /// <summary>Whether the key at an index has expired and so appears absent to readers.</summary>
-    public bool IsDueAt(int index) => IsGone(in _keys.EntryAt(index), index);
+    public bool IsExpiredAt(int index) => AppearsAbsent(in _keys.EntryAt(index), index);
 
     /// <summary>Returns the seconds since the last access to a key that the caller has found.</summary>
     public int IdleSeconds(ReadOnlySpan<byte> key, long now)
@@ -468,21 +468,21 @@ internal sealed class Keyspace
     public ulong ScanBuckets(ulong cursor, List<int> found) => _keys.ScanBuckets(cursor, found);
 
     /// <summary>
-    /// Whether <see cref="GiveBackMemory"/> could reclaim fragmented memory. Readable from any thread.
+    /// Whether <see cref="Defragment"/> could reclaim fragmented memory. Readable from any thread.
     /// </summary>
-    public bool HasHoles => _keys.HasHoles;
+    public bool IsFragmented => _keys.IsFragmented;
 
     /// <summary>Defragments about <paramref name="bytes"/> of records.</summary>
-    public void GiveBackMemory(int bytes) => _keys.MoveTogether(bytes);
+    public void Defragment(int bytes) => _keys.Defragment(bytes);
 
-    /// <summary>The first phase of finishing a log entry (<see cref="KeyTable.PutBack"/>).</summary>
-    public void PutBack() => _keys.PutBack();
+    /// <summary>The first phase of finishing a log entry (<see cref="KeyTable.RepackModified"/>).</summary>
+    public void RepackModified() => _keys.RepackModified();
 
     /// <summary>The second phase of finishing a log entry. It invalidates the values that were looked up.</summary>
     public void EndEntry()
     {
         _keys.EndEntry();
-        _isChanging = false;
+        _isModified = false;
     }
 
     /// <summary>Returns the change in <see cref="UsedMemory"/> since the last call.</summary>
@@ -520,36 +520,36 @@ internal sealed class Keyspace
     public void EndDigest() => _digest = null;
 
     /// <summary>
-    /// Moves the key at index i to <paramref name="numbers"/>[i], to restore the original order after loading a
+    /// Moves the key at index i to <paramref name="indexes"/>[i], to restore the original order after loading a
     /// snapshot.
     /// </summary>
-    public void Renumber(int[] numbers)
+    public void Permute(int[] indexes)
     {
-        _keys.Renumber(numbers);
+        _keys.Permute(indexes);
         for (int i = 0; i < _keys.Count; i++)
         {
             int slot = _keys.EntryAt(i).ExpirySlot;
             if (slot != 0)
-                _expiries.Renumber(slot, i);
+                _expiries.UpdateKeyIndex(slot, i);
         }
 
-        RenewIndex();
+        RebuildSlotIndex();
     }
 
     private void Clear()
     {
-        Changes();
-        _watched?.Flushed();
+        BeforeModify();
+        _watched?.OnFlushed();
         // A snapshot in progress keeps the old tables, which are now immutable.
         _snapshot = null;
         _digest = null;
         _keys = new KeyTable();
         _expiries = new ExpiryHeap(_keys);
         _fieldExpiries = new ExpiryTable();
-        RenewIndex();
+        RebuildSlotIndex();
     }
 
-    private void RenewIndex() => Slots = Slots == null ? null : new SlotIndex(_keys);
+    private void RebuildSlotIndex() => Slots = Slots == null ? null : new SlotIndex(_keys);
 
     /// <summary>
     /// Finds or adds a key that is about to be overwritten, and returns its index. <paramref name="length"/> is the
@@ -558,7 +558,7 @@ internal sealed class Keyspace
     private int Prepare(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
     {
         int entry = _keys.GetOrAdd(key, out bool existed, length);
-        if (existed && IsGone(in _keys.EntryAt(entry), entry))
+        if (existed && AppearsAbsent(in _keys.EntryAt(entry), entry))
         {
             Expire(entry);
             entry = _keys.GetOrAdd(key, out existed, length);
@@ -569,15 +569,15 @@ internal sealed class Keyspace
         found.AccessSeconds = _databases.AccessSeconds;
         if (!existed)
         {
-            Changes();
+            BeforeModify();
             found.SnapshotEpoch = SnapshotEpoch;
-            Slots?.Added(entry, key);
-            _databases.Observer?.Event(Number, EventClass.New, "new"u8, key);
+            Slots?.OnKeyAdded(entry, key);
+            _databases.Observer?.OnEvent(Number, EventClass.New, "new"u8, key);
             return entry;
         }
 
-        Changes(entry);
-        _databases.Blocked.KeyGoes(Number, key, _keys.ApartValueAt(entry));
+        BeforeModify(entry);
+        _databases.Blocked.OnKeyDeleting(Number, key, _keys.OutOfLineValueAt(entry));
         if (_databases.Observer is not null)
             NotifyReplaced(key, _keys.ValueAt(entry).Type, type);
         if (found.ExpirySlot != 0 && !keepExpiry)
@@ -585,24 +585,24 @@ internal sealed class Keyspace
         return entry;
     }
 
-    private bool IsDue(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
+    private bool IsExpired(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
 
     /// <summary>Whether the key appears absent: it has expired, or it is a hash whose fields all have.</summary>
-    private bool IsGone(in KeyEntry entry, int index) =>
-        IsDue(entry.ExpirySlot)
-            || (_fieldExpiries.Count > 0 && _keys.ApartValueAt(index).Object is { } value && AreAllPartsDue(value));
+    private bool AppearsAbsent(in KeyEntry entry, int index) =>
+        IsExpired(entry.ExpirySlot)
+            || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value && AreAllFieldsExpired(value));
 
-    private bool AreAllPartsDue(RedisObject value)
+    private bool AreAllFieldsExpired(RedisObject value)
     {
-        _databases.MetDueKey |= value.EarliestExpiry < _databases.LeaderClock && value.EarliestExpiry >= _databases.Now;
-        return value.IsGoneAt(_databases.Horizon);
+        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock && value.EarliestExpiry >= _databases.Now;
+        return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
     }
 
     private bool IsPast(long expiry)
     {
-        if (expiry < _databases.Horizon)
+        if (expiry < _databases.ExpiryCutoff)
             return true;
-        _databases.MetDueKey |= expiry < _databases.LeaderClock;
+        _databases.SawExpiredKey |= expiry < _databases.LeaderClock;
         return false;
     }
 
@@ -610,22 +610,22 @@ internal sealed class Keyspace
     private int ExpireFields(byte[] key, int budget)
     {
         int entry = _keys.IndexOf(key);
-        if (entry < 0 || _keys.ApartValueAt(entry).Object is not HashValue { Expiry: not null })
+        if (entry < 0 || _keys.OutOfLineValueAt(entry).Object is not HashValue { Expiry: not null })
         {
             _fieldExpiries.Remove(key);
             return 0;
         }
 
-        Changes(entry);
-        HashValue hash = (HashValue)_keys.ValueForChange(entry).Object!;
-        int removed = hash.RemoveDue(_databases.Now, budget, this, key);
-        WatchFields(key, hash);
+        BeforeModify(entry);
+        HashValue hash = (HashValue)_keys.ValueForWrite(entry).Object!;
+        int removed = hash.RemoveExpired(_databases.Now, budget, this, key);
+        ScheduleFieldExpiry(key, hash);
         if (removed > 0)
-            Modified(key, EventClass.Hash, "hexpired"u8);
+            SignalModified(key, EventClass.Hash, "hexpired"u8);
         if (hash.Count == 0)
         {
             RemoveEntry(entry);
-            Modified(key, EventClass.Generic, "del"u8);
+            SignalModified(key, EventClass.Generic, "del"u8);
         }
 
         return removed;
@@ -636,9 +636,9 @@ internal sealed class Keyspace
         ReadOnlySpan<byte> key = _keys.KeyAt(entry);
         RemoveEntry(entry);
         ExpiredKeys++;
-        _watched?.Expired(key);
-        _databases.Observer?.Modified(key);
-        _databases.Observer?.Event(Number, EventClass.Expired, "expired"u8, key);
+        _watched?.OnExpired(key);
+        _databases.Observer?.OnModified(key);
+        _databases.Observer?.OnEvent(Number, EventClass.Expired, "expired"u8, key);
     }
 
     private void RemoveEntry(int entry)
@@ -646,16 +646,16 @@ internal sealed class Keyspace
         if (_fieldExpiries.Count > 0)
             _fieldExpiries.Remove(_keys.KeyAt(entry));
         int last = _keys.Count - 1;
-        Changes(entry);
+        BeforeModify(entry);
         // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.
-        Changes(last);
+        BeforeModify(last);
         if (_keys.EntryAt(entry).ExpirySlot != 0)
             _expiries.Remove(entry);
-        _databases.Blocked.KeyGoes(Number, _keys.KeyAt(entry), _keys.ApartValueAt(entry));
-        Slots?.Removing(entry);
+        _databases.Blocked.OnKeyDeleting(Number, _keys.KeyAt(entry), _keys.OutOfLineValueAt(entry));
+        Slots?.OnKeyRemoving(entry);
         _keys.RemoveAt(entry);
         if (entry != last && _keys.EntryAt(entry).ExpirySlot is > 0 and int slot)
-            _expiries.Renumber(slot, entry);
+            _expiries.UpdateKeyIndex(slot, entry);
     }
 
     /// <summary>
@@ -663,20 +663,20 @@ internal sealed class Keyspace
     /// modified by the current log entry.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void Changes(int entry)
+    private void BeforeModify(int entry)
     {
-        Changes();
+        BeforeModify();
         if (_snapshot != null && _keys.EntryAt(entry).SnapshotEpoch != SnapshotEpoch)
             _snapshot.Save(entry);
         _digest?.Add(entry);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void Changes()
+    private void BeforeModify()
     {
-        if (_isChanging)
+        if (_isModified)
             return;
-        _isChanging = true;
-        _databases.Changes(this);
+        _isModified = true;
+        _databases.MarkModified(this);
     }
 }

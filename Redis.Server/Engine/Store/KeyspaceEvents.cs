@@ -53,21 +53,21 @@ internal enum EventClass
 internal interface IKeyspaceObserver
 {
     /// <summary>A key was modified, created or deleted (Redis's signalModifiedKey).</summary>
-    void Modified(ReadOnlySpan<byte> key);
+    void OnModified(ReadOnlySpan<byte> key);
 
     /// <summary>One database or all databases were flushed.</summary>
-    void Flushed();
+    void OnFlushed();
 
     /// <summary>A notification such as (String, "set", key).</summary>
-    void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key);
+    void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key);
 
     /// <summary>Adds a field to the next event of the class <see cref="EventClass.Hash"/>.</summary>
-    void FieldChanged(ReadOnlySpan<byte> field)
+    void OnFieldChanged(ReadOnlySpan<byte> field)
     {
     }
 
     /// <summary>An expired hash field is about to be removed.</summary>
-    void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
+    void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
     }
 }

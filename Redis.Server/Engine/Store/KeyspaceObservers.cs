@@ -6,35 +6,35 @@ namespace Redis.Server.Engine;
 internal sealed class KeyspaceObservers(IReadOnlyList<IKeyspaceObserver> observers) : IKeyspaceObserver
 {
     /// <summary>The subscribed observers.</summary>
-    public IReadOnlyList<IKeyspaceObserver> Listening => observers;
+    public IReadOnlyList<IKeyspaceObserver> Observers => observers;
 
-    public void Modified(ReadOnlySpan<byte> key)
+    public void OnModified(ReadOnlySpan<byte> key)
     {
         foreach (IKeyspaceObserver observer in observers)
-            observer.Modified(key);
+            observer.OnModified(key);
     }
 
-    public void Flushed()
+    public void OnFlushed()
     {
         foreach (IKeyspaceObserver observer in observers)
-            observer.Flushed();
+            observer.OnFlushed();
     }
 
-    public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         foreach (IKeyspaceObserver observer in observers)
-            observer.Event(database, kind, name, key);
+            observer.OnEvent(database, kind, name, key);
     }
 
-    public void FieldChanged(ReadOnlySpan<byte> field)
+    public void OnFieldChanged(ReadOnlySpan<byte> field)
     {
         foreach (IKeyspaceObserver observer in observers)
-            observer.FieldChanged(field);
+            observer.OnFieldChanged(field);
     }
 
-    public void FieldExpires(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
+    public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         foreach (IKeyspaceObserver observer in observers)
-            observer.FieldExpires(database, key, field);
+            observer.OnFieldExpiring(database, key, field);
     }
 }

@@ -10,7 +10,7 @@ namespace Redis.Server.Engine;
 internal static unsafe class Prefetch
 {
     /// <summary>The most keys to prefetch at once: about as many as stay in the L1 cache.</summary>
-    public const int MostKeys = 32;
+    public const int MaxKeys = 32;
 
     private const int CacheLine = 64;
 
@@ -18,22 +18,22 @@ internal static unsafe class Prefetch
 
     /// <summary>Prefetches the cache lines with the start and the end of a struct.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static void Struct<T>(ref T place)
+    public static void Struct<T>(ref T location)
     {
         if (!IsSupported)
             return;
-        byte* start = (byte*)Unsafe.AsPointer(ref place);
+        byte* start = (byte*)Unsafe.AsPointer(ref location);
         Sse.Prefetch0(start);
         Sse.Prefetch0(start + Unsafe.SizeOf<T>() - 1);
     }
 
     /// <summary>Prefetches 100 bytes from a location.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public static void Bytes(ref byte place)
+    public static void Bytes(ref byte location)
     {
         if (!IsSupported)
             return;
-        byte* start = (byte*)Unsafe.AsPointer(ref place);
+        byte* start = (byte*)Unsafe.AsPointer(ref location);
         Sse.Prefetch0(start);
         Sse.Prefetch0(start + CacheLine);
         Sse.Prefetch0(start + 99);

@@ -7,7 +7,7 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// Allocates small records in large blocks, which saves 24 bytes per record and garbage collection time. Freed space is
 /// kept in free lists by size, and larger free ranges are split once there is much of it. The remaining fragmentation
-/// is removed by evacuating all blocks into new ones (<see cref="BeginToEmpty"/>).
+/// is removed by evacuating all blocks into new ones (<see cref="BeginEvacuation"/>).
 /// </summary>
 internal sealed class RecordArena
 {
@@ -15,30 +15,30 @@ internal sealed class RecordArena
     public const int Unit = 8;
 
     /// <summary>The null address.</summary>
-    public const uint Nowhere = uint.MaxValue;
+    public const uint NullAddress = uint.MaxValue;
 
     private const int BlockBits = 14;
     private const int BlockUnits = 1 << BlockBits;
     private const int FirstBlockUnits = 1 << 7;
 
     // Free space up to this many units never triggers defragmentation.
-    private const long LittleUnits = 64 * 1024;
+    private const long DefragmentThresholdUnits = 64 * 1024;
 
     // The capacity that the list of freed records may keep after a log entry that freed many.
-    private const int MostKept = 16 * 1024;
+    private const int MaxRetainedCapacity = 16 * 1024;
 
-    private readonly int _mostBlocks;
-    private readonly uint[] _free = new uint[RecordHeader.MostUnits + 1]; // free list heads, by size in units
-    private readonly ulong[] _hasFree = new ulong[(RecordHeader.MostUnits / 64) + 1];
+    private readonly int _maxBlocks;
+    private readonly uint[] _free = new uint[RecordHeader.MaxUnits + 1]; // free list heads, by size in units
+    private readonly ulong[] _hasFree = new ulong[(RecordHeader.MaxUnits / 64) + 1];
     private readonly List<uint> _freed = new(8);
-    private readonly Queue<int> _leaving = new();
+    private readonly Queue<int> _evacuating = new();
     private readonly Stack<int> _vacant = new();
     private byte[]?[] _blocks = [];
-    private bool[] _isLeaving = [];
+    private bool[] _isEvacuating = [];
     private int _blockCount;
     private uint _next;
     private uint _end;
-    private uint _emptied;
+    private uint _evacuationCursor;
     private long _units;
     private long _freeUnits;
 
@@ -46,8 +46,8 @@ internal sealed class RecordArena
     /// <param name="mostBlocks">The maximum number of blocks. Addresses have 31 bits, which allows 16 GB.</param>
     public RecordArena(int mostBlocks = 1 << (31 - BlockBits))
     {
-        _mostBlocks = mostBlocks;
-        Array.Fill(_free, Nowhere);
+        _maxBlocks = mostBlocks;
+        Array.Fill(_free, NullAddress);
     }
 
     /// <summary>The bytes used by records. Readable from any thread.</summary>
@@ -57,10 +57,10 @@ internal sealed class RecordArena
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
     /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>
-    public bool IsSparse => _freeUnits > LittleUnits && _freeUnits > _units / 4 && !IsEmptying;
+    public bool IsFragmented => _freeUnits > DefragmentThresholdUnits && _freeUnits > _units / 4 && !IsEvacuating;
 
     /// <summary>Whether an evacuation is in progress.</summary>
-    public bool IsEmptying => _leaving.Count > 0;
+    public bool IsEvacuating => _evacuating.Count > 0;
 
     /// <summary>Returns the block that contains a record, with its header and the offset of its value.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -107,14 +107,14 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Allocates a record with a header and a name; the caller writes the value. Returns <see cref="Nowhere"/> if the
+    /// Allocates a record with a header and a name; the caller writes the value. Returns <see cref="NullAddress"/> if the
     /// arena is full.
     /// </summary>
     public uint Add(RecordHeader header, ReadOnlySpan<byte> name)
     {
         uint address = Allocate(header.Units);
-        if (address == Nowhere)
-            return Nowhere;
+        if (address == NullAddress)
+            return NullAddress;
         SetHeader(address, header);
         byte[] block = Locate(address, out int offset);
         name.CopyTo(block.AsSpan(offset + RecordHeader.Size));
@@ -134,78 +134,78 @@ internal sealed class RecordArena
         foreach (uint address in _freed)
         {
             int units = HeaderAt(address).Units;
-            SetHeader(address, RecordHeader.OfFree(units));
-            if (!_isLeaving[address >> BlockBits])
+            SetHeader(address, RecordHeader.ForFreeRange(units));
+            if (!_isEvacuating[address >> BlockBits])
                 Link(address, units);
         }
 
         _freed.Clear();
-        if (_freed.Capacity > MostKept)
+        if (_freed.Capacity > MaxRetainedCapacity)
             _freed.TrimExcess();
     }
 
     /// <summary>
-    /// Starts evacuating all existing blocks (see <see cref="TryTakeLeaving"/>). New records go to new blocks.
+    /// Starts evacuating all existing blocks (see <see cref="TryGetNextToEvacuate"/>). New records go to new blocks.
     /// </summary>
-    public void BeginToEmpty()
+    public void BeginEvacuation()
     {
         CloseBlock(isFull: false);
         for (int block = 0; block < _blockCount; block++)
         {
             if (_blocks[block] is not null)
             {
-                _leaving.Enqueue(block);
-                _isLeaving[block] = true;
+                _evacuating.Enqueue(block);
+                _isEvacuating[block] = true;
             }
         }
 
-        Array.Fill(_free, Nowhere);
+        Array.Fill(_free, NullAddress);
         Array.Clear(_hasFree);
         _freeUnits = 0;
-        _emptied = 0;
+        _evacuationCursor = 0;
     }
 
     /// <summary>
     /// Finds the next live record to evacuate with <see cref="TryMove"/>, and releases emptied blocks. Returns false
     /// when the evacuation is complete.
     /// </summary>
-    public bool TryTakeLeaving(out uint address)
+    public bool TryGetNextToEvacuate(out uint address)
     {
-        while (_leaving.TryPeek(out int block))
+        while (_evacuating.TryPeek(out int block))
         {
             uint end = (uint)_blocks[block]!.Length / Unit;
-            while (_emptied < end)
+            while (_evacuationCursor < end)
             {
-                address = (uint)block << BlockBits | _emptied;
+                address = (uint)block << BlockBits | _evacuationCursor;
                 RecordHeader header = HeaderAt(address);
-                _emptied += (uint)header.Units;
+                _evacuationCursor += (uint)header.Units;
                 if (header.Kind != RecordKind.Free)
                     return true;
             }
 
-            _leaving.Dequeue();
+            _evacuating.Dequeue();
             _blocks[block] = null;
-            _isLeaving[block] = false;
+            _isEvacuating[block] = false;
             _vacant.Push(block);
             _units -= end;
-            _emptied = 0;
+            _evacuationCursor = 0;
         }
 
-        address = Nowhere;
+        address = NullAddress;
         return false;
     }
 
     /// <summary>
-    /// Copies the record that <see cref="TryTakeLeaving"/> returned. Returns false if the arena is full; the same
+    /// Copies the record that <see cref="TryGetNextToEvacuate"/> returned. Returns false if the arena is full; the same
     /// record is then returned again.
     /// </summary>
     public bool TryMove(uint address, out uint copy)
     {
         int units = HeaderAt(address).Units;
         copy = Allocate(units);
-        if (copy == Nowhere)
+        if (copy == NullAddress)
         {
-            _emptied -= (uint)units;
+            _evacuationCursor -= (uint)units;
             return false;
         }
 
@@ -226,7 +226,7 @@ internal sealed class RecordArena
     private uint Allocate(int units)
     {
         uint address = _free[units];
-        if (address != Nowhere)
+        if (address != NullAddress)
         {
             Unlink(address, units);
         }
@@ -236,18 +236,18 @@ internal sealed class RecordArena
             _next += (uint)units;
         }
 
-        if (address != Nowhere)
+        if (address != NullAddress)
             UsedBytes += units * Unit;
         return address;
     }
 
     /// <summary>
     /// Opens a new block unless free space should be split instead. If it returns false, <paramref name="address"/> is
-    /// the split allocation, or <see cref="Nowhere"/> if the arena is full.
+    /// the split allocation, or <see cref="NullAddress"/> if the arena is full.
     /// </summary>
     private bool TryOpenBlock(int units, ref uint address)
     {
-        bool isFull = _blockCount == _mostBlocks && _vacant.Count == 0;
+        bool isFull = _blockCount == _maxBlocks && _vacant.Count == 0;
         if ((isFull || _freeUnits > _units / 8) && TrySplit(units, out address))
             return false;
         if (isFull)
@@ -263,7 +263,7 @@ internal sealed class RecordArena
             {
                 int length = Math.Max(4, block + (block / 2));
                 Array.Resize(ref _blocks, length);
-                Array.Resize(ref _isLeaving, length);
+                Array.Resize(ref _isEvacuating, length);
             }
         }
 
@@ -280,7 +280,7 @@ internal sealed class RecordArena
         int rest = (int)(_end - _next);
         if (rest > 0)
         {
-            SetHeader(_next, RecordHeader.OfFree(rest));
+            SetHeader(_next, RecordHeader.ForFreeRange(rest));
             if (isFull)
                 Link(_next, rest);
         }
@@ -298,7 +298,7 @@ internal sealed class RecordArena
             bits = _hasFree[word];
         if (bits == 0)
         {
-            address = Nowhere;
+            address = NullAddress;
             return false;
         }
 
@@ -306,7 +306,7 @@ internal sealed class RecordArena
         address = _free[found];
         Unlink(address, found);
         uint rest = address + (uint)units;
-        SetHeader(rest, RecordHeader.OfFree(found - units));
+        SetHeader(rest, RecordHeader.ForFreeRange(found - units));
         Link(rest, found - units);
         return true;
     }
@@ -324,7 +324,7 @@ internal sealed class RecordArena
     {
         byte[] block = Locate(address, out int offset);
         _free[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));
-        if (_free[units] == Nowhere)
+        if (_free[units] == NullAddress)
             _hasFree[units / 64] &= ~(1UL << (units & 63));
         _freeUnits -= units;
     }

@@ -28,9 +28,9 @@ internal readonly struct RecordHeader
     /// <summary>
     /// The maximum length of a name or a value. For longer ones, the overhead of a heap object is negligible.
     /// </summary>
-    public const int MostBytes = 1023;
+    public const int MaxBytes = 1023;
 
-    public const int MostUnits = (Size + MostBytes + MostBytes + RecordArena.Unit - 1) / RecordArena.Unit;
+    public const int MaxUnits = (Size + MaxBytes + MaxBytes + RecordArena.Unit - 1) / RecordArena.Unit;
 
     private const int TagShift = 4;
     private const int ValueShift = 12;
@@ -50,16 +50,16 @@ internal readonly struct RecordHeader
 
     public int NameLength => (int)(Bits >> NameShift);
 
-    public int ValueLength => (int)(Bits >> ValueShift) & MostBytes;
+    public int ValueLength => (int)(Bits >> ValueShift) & MaxBytes;
 
     /// <summary>The size of the record, or of the free range, in arena units.</summary>
     public int Units => Kind == RecordKind.Free ? (int)(Bits >> TagShift) : UnitsOf(NameLength, ValueLength);
 
     /// <summary>The bytes available for the value, including the padding.</summary>
-    public int ValueRoom => (Units * RecordArena.Unit) - Size - NameLength;
+    public int ValueCapacity => (Units * RecordArena.Unit) - Size - NameLength;
 
     public static int UnitsOf(int nameLength, int valueLength) =>
         (Size + nameLength + valueLength + RecordArena.Unit - 1) / RecordArena.Unit;
 
-    public static RecordHeader OfFree(int units) => new((uint)RecordKind.Free | (uint)units << TagShift);
+    public static RecordHeader ForFreeRange(int units) => new((uint)RecordKind.Free | (uint)units << TagShift);
 }

@@ -80,7 +80,7 @@ internal sealed class RedisDigest
     {
         if (value.Object is { } collection)
         {
-            collection.Forms.AddTo(collection, this);
+            collection.Serializer.AddTo(collection, this);
         }
         else
         {

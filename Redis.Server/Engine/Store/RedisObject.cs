@@ -11,7 +11,7 @@ internal abstract class RedisObject
     public abstract RedisType Type { get; }
 
     /// <summary>The type's name and serialization formats.</summary>
-    public abstract ValueForms Forms { get; }
+    public abstract ValueSerializer Serializer { get; }
 
     /// <summary>The encoding name that OBJECT ENCODING reports.</summary>
     public abstract string Encoding { get; }
@@ -22,7 +22,7 @@ internal abstract class RedisObject
     public abstract int Count { get; }
 
     /// <summary>The number of allocations that Redis would have to free, which decides lazy freeing.</summary>
-    public virtual int Pieces => Encoding is "listpack" or "listpackex" or "intset" ? 1 : Count;
+    public virtual int FreeEffort => Encoding is "listpack" or "listpackex" or "intset" ? 1 : Count;
 
     /// <summary>
     /// The estimated heap size of this value. Implementations maintain it incrementally, because it must be cheap to
@@ -36,18 +36,18 @@ internal abstract class RedisObject
     public virtual long EarliestExpiry => long.MaxValue;
 
     /// <summary>Whether all parts of the value have expired at <paramref name="now"/>.</summary>
-    public virtual bool IsGoneAt(long now) => false;
+    public virtual bool IsFullyExpiredAt(long now) => false;
 
     /// <summary>
     /// Returns the value's encoding for a record; the default if it is too large or its type is never packed.
     /// </summary>
-    public virtual PackedForm Pack() => default;
+    public virtual PackedValue Pack() => default;
 
     /// <summary>
-    /// Copies data that is still in a record (<see cref="PackedForm.Open"/>) to its own memory, because the value has
+    /// Copies data that is still in a record (<see cref="PackedValue.Open"/>) to its own memory, because the value has
     /// outgrown the record.
     /// </summary>
-    public virtual void LeaveRecord()
+    public virtual void DetachFromRecord()
     {
     }
 

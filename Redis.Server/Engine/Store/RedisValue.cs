@@ -64,17 +64,17 @@ internal readonly struct RedisValue
         new(block, (long)start << OffsetShift | (uint)length | (tag == RawTag ? RawFlag : 0));
 
     /// <summary>Creates a string from a copy of its packed form.</summary>
-    public static RedisValue FromForm(PackedForm form) =>
-        form.Kind == RecordKind.Integer ? FromInteger(PackedForm.ReadInteger(form.Bytes)) : FromBytes(form.Bytes);
+    public static RedisValue FromPacked(PackedValue form) =>
+        form.Kind == RecordKind.Integer ? FromInteger(PackedValue.ReadInteger(form.Bytes)) : FromBytes(form.Bytes);
 
     /// <summary>Returns the value's encoding for a record.</summary>
     /// <param name="scratch">A buffer for a packed integer.</param>
-    public PackedForm Pack(Span<byte> scratch) => _data switch
+    public PackedValue Pack(Span<byte> scratch) => _data switch
     {
         null => default,
-        byte[] => new PackedForm(RecordKind.Text, Bytes, (_bits & RawFlag) != 0 ? RawTag : (byte)0),
+        byte[] => new PackedValue(RecordKind.Text, Bytes, (_bits & RawFlag) != 0 ? RawTag : (byte)0),
         RedisObject value => value.Pack(),
-        _ => PackedForm.OfInteger(_bits, scratch),
+        _ => PackedValue.FromInteger(_bits, scratch),
     };
 
     /// <summary>Whether this is a string that lies in a record.</summary>
@@ -83,7 +83,7 @@ internal readonly struct RedisValue
     /// <summary>
     /// Whether the value can be modified through this reference: a collection, or a raw string with its own buffer.
     /// </summary>
-    public bool CanChange => _data is RedisObject || (_data is byte[] && (_bits & RawFlag) != 0 && Offset == 0);
+    public bool IsMutable => _data is RedisObject || (_data is byte[] && (_bits & RawFlag) != 0 && Offset == 0);
 
     private int Offset => (int)(_bits >>> OffsetShift);
 
@@ -108,7 +108,7 @@ internal readonly struct RedisValue
     };
 
     /// <summary>The type name that TYPE reports.</summary>
-    public ReadOnlySpan<byte> TypeName => Object is { } value ? value.Forms.Name : IsNone ? "none"u8 : "string"u8;
+    public ReadOnlySpan<byte> TypeName => Object is { } value ? value.Serializer.Name : IsNone ? "none"u8 : "string"u8;
 
     /// <summary>The encoding name that OBJECT ENCODING reports.</summary>
     public string Encoding => _data switch
@@ -145,7 +145,7 @@ internal readonly struct RedisValue
 
     /// <summary>
     /// The string's buffer, including spare capacity; empty for an integer. To modify it, use
-    /// <see cref="Keyspace.BufferForChange"/>.
+    /// <see cref="Keyspace.BufferForWrite"/>.
     /// </summary>
     public Span<byte> Buffer => _data is not byte[] bytes ? default : Offset > 0 ? bytes.AsSpan(Offset, Length) : bytes;
 
@@ -163,12 +163,12 @@ internal readonly struct RedisValue
     }
 
     /// <summary>Whether another string fits in this one's buffer without wasting much of it.</summary>
-    public bool CanHold(PackedForm other) =>
+    public bool CanHold(PackedValue other) =>
         other.Kind == RecordKind.Text && _data is byte[] { Length: <= FrozenString.MinLength } bytes && Offset == 0
         && other.Bytes.Length is var length && length <= bytes.Length && bytes.Length <= length + (length / 4) + 8;
 
     /// <summary>Overwrites the buffer with a string for which <see cref="CanHold"/> is true.</summary>
-    public RedisValue Overwrite(PackedForm other)
+    public RedisValue Overwrite(PackedValue other)
     {
         other.Bytes.CopyTo(Buffer);
         return new RedisValue(_data, (uint)other.Bytes.Length);
@@ -192,7 +192,7 @@ internal readonly struct RedisValue
         // Like Redis's sds, double up to 1 MiB and then add 1 MiB. A string that will be packed into a record needs no
         // spare capacity.
         const int MaxSpare = 1024 * 1024;
-        bool isExact = IsNone || length <= RecordHeader.MostBytes;
+        bool isExact = IsNone || length <= RecordHeader.MaxBytes;
         byte[] grown = new byte[isExact
             ? length : (int)Math.Min((long)length + Math.Min(length, MaxSpare), Array.MaxLength)];
         old[..Math.Min(old.Length, length)].CopyTo(grown);

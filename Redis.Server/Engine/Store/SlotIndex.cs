@@ -10,7 +10,7 @@ internal sealed class SlotIndex(KeyTable keys)
     private const int ChunkBits = 12;
     private const int ChunkSize = 1 << ChunkBits;
     private const int StepSize = 64;
-    private const int PrefetchedAhead = 8;
+    private const int PrefetchDistance = 8;
 
     // As in Dict, a link is an index + 1, and 0 means none.
     private readonly int[] _heads = new int[KeySlot.Count];
@@ -40,8 +40,8 @@ internal sealed class SlotIndex(KeyTable keys)
     {
         for (; maxKeys > 0 && _indexed < keys.Count; maxKeys--)
         {
-            if (Prefetch.IsSupported && _indexed + PrefetchedAhead < keys.Count)
-                keys.PrefetchValue(_indexed + PrefetchedAhead);
+            if (Prefetch.IsSupported && _indexed + PrefetchDistance < keys.Count)
+                keys.PrefetchValue(_indexed + PrefetchDistance);
             Link(_indexed++);
         }
     }
@@ -53,14 +53,14 @@ internal sealed class SlotIndex(KeyTable keys)
     /// </summary>
     /// <param name="entry">The key's index.</param>
     /// <param name="key">The key's name.</param>
-    public void Added(int entry, ReadOnlySpan<byte> key)
+    public void OnKeyAdded(int entry, ReadOnlySpan<byte> key)
     {
         if (entry == _indexed)
             Link(_indexed++, KeySlot.Of(key));
     }
 
     /// <summary>Updates the index before a key is removed and the last key takes its place.</summary>
-    public void Removing(int entry)
+    public void OnKeyRemoving(int entry)
     {
         int last = keys.Count - 1;
         bool hadPlace = entry < _indexed;
@@ -79,20 +79,20 @@ internal sealed class SlotIndex(KeyTable keys)
     }
 
     /// <summary>
-    /// Enumerates the oldest <paramref name="left"/> keys of a slot, newest first. Counting from the oldest lets an
+    /// Enumerates the oldest <paramref name="count"/> keys of a slot, newest first. Counting from the oldest lets an
     /// iteration resume without skipping a key when others were added or removed.
     /// </summary>
-    public IEnumerable<int> From(int slot, int left)
+    public IEnumerable<int> EnumerateOldest(int slot, int count)
     {
         int link = _heads[slot];
-        for (int passed = _counts[slot] - left; passed > 0; passed--)
+        for (int passed = _counts[slot] - count; passed > 0; passed--)
             link = At(link - 1).Next;
         for (; link != 0; link = At(link - 1).Next)
             yield return link - 1;
     }
 
     /// <summary>All keys of a slot.</summary>
-    public IEnumerable<int> Of(int slot) => From(slot, _counts[slot]);
+    public IEnumerable<int> KeysOf(int slot) => EnumerateOldest(slot, _counts[slot]);
 
     private void Link(int entry) => Link(entry, KeySlot.Of(keys.KeyAt(entry)));
 

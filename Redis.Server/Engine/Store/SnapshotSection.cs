@@ -31,7 +31,7 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     public int Saved { get; set; }
 
     /// <summary>Whether the database's size has been written to the file.</summary>
-    public bool IsBegun { get; set; }
+    public bool IsSizeWritten { get; set; }
 
     /// <summary>Captures the tables to save. Saved keys will be marked with <paramref name="epoch"/>.</summary>
     public void Begin(KeyTable keys, ExpiryHeap expiries, byte epoch)
@@ -57,7 +57,7 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     /// Records the original index of the next key in the file, so that the loader can restore the order. The index is
     /// still the original one, because a key is saved before it moves.
     /// </summary>
-    public void NoteOutOfOrder(int index, RdbOutput output)
+    public void RecordOutOfOrder(int index, RdbOutput output)
     {
         Span<byte> pair = (_order ??= new byte[OrderFieldLength]).AsSpan(_orderLength);
         BinaryPrimitives.WriteInt32LittleEndian(pair, Saved);

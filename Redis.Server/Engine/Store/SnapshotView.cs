@@ -25,17 +25,17 @@ internal sealed class SnapshotView : IDisposable
     private readonly List<SnapshotSection> _sections = [];
     private readonly ISnapshotSink _sink;
     private readonly RdbOutput _output;
-    private readonly RdbOutput _early;
-    private readonly RdbValueWriter _walked;
-    private readonly RdbValueWriter _hurried;
-    private readonly FieldTimes? _fieldTimes;
+    private readonly RdbOutput _earlyOutput;
+    private readonly RdbValueWriter _walkWriter;
+    private readonly RdbValueWriter _earlyWriter;
+    private readonly HashFieldExpiries? _fieldExpiries;
     private readonly Queue<FrozenKey> _frozen = new();
     private readonly FrozenStrings _strings = new();
-    private readonly Queue<ReadOnlyMemory<byte>> _answers;
+    private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
     private int _section;
 
     // The database last selected in the file. The content of _early comes after that of _output.
-    private SnapshotSection? _latest;
+    private SnapshotSection? _selectedSection;
     private bool _isEnded;
     private bool _refusesOldVersions;
 
@@ -44,14 +44,14 @@ internal sealed class SnapshotView : IDisposable
 
     private SnapshotView(Databases databases, ISnapshotSink sink, bool compress, bool isForOldVersions)
     {
-        _walked = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
-        _hurried = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
-        _fieldTimes = isForOldVersions ? null : new FieldTimes();
+        _walkWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
+        _earlyWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
+        _fieldExpiries = isForOldVersions ? null : new HashFieldExpiries();
         _databases = databases;
-        _answers = databases.Answers.Blocks();
+        _storedReplies = databases.StoredReplies.Blocks();
         _sink = sink;
         _output = new RdbOutput(compress, sink, ChunkSize);
-        _early = new RdbOutput(compress);
+        _earlyOutput = new RdbOutput(compress);
     }
 
     /// <summary>Whether everything is in the sink.</summary>
@@ -105,7 +105,7 @@ internal sealed class SnapshotView : IDisposable
         long limit = _output.Count + budget;
         while (_output.Count < limit)
         {
-            if (IsAmidLarge)
+            if (IsWritingLargeValue)
             {
                 ContinueLarge(limit);
             }
@@ -113,9 +113,9 @@ internal sealed class SnapshotView : IDisposable
             {
                 BeginFrozen(frozen);
             }
-            else if (_section == _sections.Count && _answers.TryDequeue(out ReadOnlyMemory<byte> answers))
+            else if (_section == _sections.Count && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> answers))
             {
-                RdbFile.WriteRandomField(_output, OnceAnswersPart.Field, answers.Span);
+                RdbFile.WriteUncompressedField(_output, StoredRepliesPart.Field, answers.Span);
             }
             else if (_section == _sections.Count)
             {
@@ -124,7 +124,7 @@ internal sealed class SnapshotView : IDisposable
             }
             else
             {
-                limit -= Walk(_sections[_section]);
+                limit -= SaveNextKey(_sections[_section]);
             }
         }
 
@@ -146,7 +146,7 @@ internal sealed class SnapshotView : IDisposable
     }
 
     /// <summary>Saves the next key of a database, and returns its cost in addition to the bytes written.</summary>
-    private int Walk(SnapshotSection section)
+    private int SaveNextKey(SnapshotSection section)
     {
         int index = section.Next++;
         if (index >= section.Keys.Count)
@@ -163,8 +163,8 @@ internal sealed class SnapshotView : IDisposable
         }
         else
         {
-            Turn(section, _output);
-            WriteKey(section, index, _walked, _output);
+            SelectDatabase(section, _output);
+            WriteKey(section, index, _walkWriter, _output);
         }
 
         return 0;
@@ -179,25 +179,25 @@ internal sealed class SnapshotView : IDisposable
         }
 
         // A key cannot be written in the middle of a large value, so it is buffered until that is finished.
-        RdbOutput output = IsAmidLarge ? _early : _output;
-        Turn(section, output);
-        section.NoteOutOfOrder(index, output);
-        WriteKey(section, index, _hurried, output);
+        RdbOutput output = IsWritingLargeValue ? _earlyOutput : _output;
+        SelectDatabase(section, output);
+        section.RecordOutOfOrder(index, output);
+        WriteKey(section, index, _earlyWriter, output);
     }
 
     /// <summary>Selects a database in the file, unless it is already selected.</summary>
-    private void Turn(SnapshotSection section, RdbOutput output)
+    private void SelectDatabase(SnapshotSection section, RdbOutput output)
     {
-        if (_latest == section)
+        if (_selectedSection == section)
             return;
         RdbFile.WriteDatabase(output, section.Number);
-        if (!section.IsBegun)
+        if (!section.IsSizeWritten)
             RdbFile.WriteSize(output, section.Size.All, section.Size.Expiring);
-        section.IsBegun = true;
-        _latest = section;
+        section.IsSizeWritten = true;
+        _selectedSection = section;
     }
 
-    private bool IsAmidLarge => _walked.IsUnfinished || _string != null;
+    private bool IsWritingLargeValue => _walkWriter.IsUnfinished || _string != null;
 
     private void ContinueLarge(long limit)
     {
@@ -212,19 +212,19 @@ internal sealed class SnapshotView : IDisposable
         }
         else
         {
-            _walked.Continue(_output, limit);
-            if (_walked.IsUnfinished)
+            _walkWriter.Continue(_output, limit);
+            if (_walkWriter.IsUnfinished)
                 return;
         }
 
-        _output.Raw(_early.Written);
-        _early.Clear();
+        _output.Raw(_earlyOutput.Written);
+        _earlyOutput.Clear();
     }
 
     /// <summary>Freezes a large value and marks its key as saved. Returns null if the value is not large.</summary>
     private FrozenKey? Freeze(SnapshotSection section, int index, bool isWalked)
     {
-        RedisValue value = section.Keys.ApartValueAt(index);
+        RedisValue value = section.Keys.OutOfLineValueAt(index);
         FrozenString? text = value.FreezeString();
         if (text is not null)
             _strings.Add(text);
@@ -238,9 +238,9 @@ internal sealed class SnapshotView : IDisposable
 
     private void BeginFrozen(FrozenKey key)
     {
-        Turn(key.Section, _output);
+        SelectDatabase(key.Section, _output);
         if (key.Number >= 0)
-            key.Section.NoteOutOfOrder(key.Number, _output);
+            key.Section.RecordOutOfOrder(key.Number, _output);
         if (key.Text is { } text)
         {
             RdbFile.WriteKey(_output, key.Name, RdbType.String, key.Expiry);
@@ -250,7 +250,7 @@ internal sealed class SnapshotView : IDisposable
             return;
         }
 
-        BeginKey(key.Section, key.Name, key.Value, key.Expiry, _walked, _output);
+        BeginKey(key.Section, key.Name, key.Value, key.Expiry, _walkWriter, _output);
     }
 
     /// <summary>Writes a key whose value is not large.</summary>
@@ -266,22 +266,22 @@ internal sealed class SnapshotView : IDisposable
         SnapshotSection section, ReadOnlySpan<byte> name, in RedisValue value, long expiry,
         RdbValueWriter writer, RdbOutput output)
     {
-        if (_fieldTimes is not null && value.Object is HashValue { Expiry: { } times })
+        if (_fieldExpiries is not null && value.Object is HashValue { Expiry: { } times })
         {
             if (!_refusesOldVersions)
-                RdbFile.WriteField(output, RdbFile.OrderField, RdbFile.RefusalOfOldVersions);
+                RdbFile.WriteField(output, RdbFile.OrderField, RdbFile.OldVersionRejectionMarker);
             _refusesOldVersions = true;
-            _fieldTimes.Write(times, output);
+            _fieldExpiries.Write(times, output);
         }
 
         if (value.Object is StreamValue stream)
         {
             StreamSupplement.Write(stream, output);
-            ActiveTimes.Write(stream, output);
+            ConsumerActiveTimes.Write(stream, output);
         }
 
-        if (_fieldTimes is not null && value.Object is SetValue set)
-            SetForm.Write(set, output);
+        if (_fieldExpiries is not null && value.Object is SetValue set)
+            SetEncodingField.Write(set, output);
         RdbFile.WriteKey(output, name, writer.TypeOf(value), expiry);
         writer.Begin(value, output);
         Count(section);
@@ -299,7 +299,7 @@ internal sealed class SnapshotView : IDisposable
         {
             if (!section.HasOrder)
                 continue;
-            Turn(section, _output);
+            SelectDatabase(section, _output);
             section.FlushOrder(_output);
         }
 
@@ -318,7 +318,7 @@ internal sealed class SnapshotView : IDisposable
         _strings.Clear();
         _databases.EndSnapshot(_strings);
         _output.Dispose();
-        _early.Dispose();
+        _earlyOutput.Dispose();
     }
 
     /// <summary>A key with a large value that is frozen and waits to be written.</summary>

@@ -13,12 +13,12 @@ internal static class ValueCommands
     /// which may be empty. Returns null if the value cannot be expressed as commands.
     /// </summary>
     public static IEnumerable<bool>? Write(byte[] key, in RedisValue value, RespWriter output) =>
-        value.Object is { } collection ? collection.Forms.WriteCommands(collection, key, output)
+        value.Object is { } collection ? collection.Serializer.WriteCommands(collection, key, output)
         : value.IsString && value.Length > 0 ? WriteString(key, value.ToArray(), output)
         : null;
 
     /// <summary>Whether a piece is the first of a value, which starts by deleting the key.</summary>
-    public static bool IsBeginning(ReadOnlySpan<byte> piece) => piece.StartsWith("*2\r\n$3\r\nDEL\r\n"u8);
+    public static bool IsFirstPiece(ReadOnlySpan<byte> piece) => piece.StartsWith("*2\r\n$3\r\nDEL\r\n"u8);
 
     /// <summary>Writes the DEL command with which every value starts.</summary>
     public static void Delete(byte[] key, RespWriter output)

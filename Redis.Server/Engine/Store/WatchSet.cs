@@ -15,7 +15,7 @@ internal sealed class WatchSet(Action? onChange = null)
     private volatile int _unconfirmed;
 
     /// <summary>Whether the set belongs to a local client rather than to the replicated state.</summary>
-    public bool IsOfClient => onChange is null;
+    public bool IsLocal => onChange is null;
 
     /// <summary>Number of keys.</summary>
     public int Count { get; private set; }
@@ -27,16 +27,16 @@ internal sealed class WatchSet(Action? onChange = null)
     public bool IsDirty => _isDirty;
 
     /// <summary>Whether a WATCH is unconfirmed, so that changes to its keys may have been missed.</summary>
-    public bool HasFailed => _unconfirmed > 0;
+    public bool HasUnconfirmedWatch => _unconfirmed > 0;
 
     /// <summary>Whether EXEC must reply with null, judging by the entries that this node has applied.</summary>
-    public bool AbortsExec => _isDirty || HasFailed;
+    public bool AbortsExec => _isDirty || HasUnconfirmedWatch;
 
     /// <summary>The earliest expiry of a watched key or hash field, which counts as a modification.</summary>
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
     /// <summary>Records that a watched key has changed.</summary>
-    public void MakeDirty()
+    public void MarkDirty()
     {
         _isDirty = true;
         onChange?.Invoke();
@@ -87,7 +87,7 @@ internal sealed class WatchSet(Action? onChange = null)
     }
 
     /// <summary>The keys of this database, or null.</summary>
-    public WatchedKeys? In(int database)
+    public WatchedKeys? GetKeys(int database)
     {
         foreach (WatchedKeys keys in _databases)
         {
@@ -101,13 +101,13 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>Adds a key. Returns false if it is already watched.</summary>
     public bool Add(int database, ReadOnlySpan<byte> key, bool exists, long expiry)
     {
-        if (In(database) is not { } keys)
+        if (GetKeys(database) is not { } keys)
             _databases.Add(keys = new WatchedKeys(database));
         ref bool existed = ref keys.Keys.GetOrAdd(key, out bool isWatched);
         if (isWatched)
             return false;
         existed = exists;
-        keys.SawAny |= exists;
+        keys.AnyExisted |= exists;
         Count++;
         EarliestExpiry = Math.Min(EarliestExpiry, expiry);
         return true;

@@ -38,57 +38,57 @@ internal sealed class WatchTable(int database)
     public void Invalidate()
     {
         for (int index = 0; index < _watchers.Count; index++)
-            Modified(_watchers.KeyAt(index));
+            OnModified(_watchers.KeyAt(index));
     }
 
     /// <summary>Marks the watches of a modified, created or deleted key dirty.</summary>
-    public void Modified(ReadOnlySpan<byte> key)
+    public void OnModified(ReadOnlySpan<byte> key)
     {
         int index = _watchers.IndexOf(key);
         if (index < 0)
             return;
         foreach (WatchSet watches in _watchers.ValueAt(index))
-            watches.MakeDirty();
+            watches.MarkDirty();
     }
 
     /// <summary>
     /// Marks the watches of an expired key dirty, except those that began after it had already expired.
     /// </summary>
-    public void Expired(ReadOnlySpan<byte> key)
+    public void OnExpired(ReadOnlySpan<byte> key)
     {
         int index = _watchers.IndexOf(key);
         if (index < 0)
             return;
         foreach (WatchSet watches in _watchers.ValueAt(index))
         {
-            if (watches.In(database)!.Keys.Find(key))
-                watches.MakeDirty();
+            if (watches.GetKeys(database)!.Keys.Find(key))
+                watches.MarkDirty();
         }
     }
 
     /// <summary>Handles a flush: marks dirty the watches of keys that existed at WATCH.</summary>
-    public void Flushed()
+    public void OnFlushed()
     {
         for (int index = 0; index < _watchers.Count; index++)
-            Expired(_watchers.KeyAt(index));
+            OnExpired(_watchers.KeyAt(index));
     }
 
     /// <summary>
     /// Handles a replacement of the database's content: marks dirty the watches of keys that existed at WATCH or exist
     /// in <paramref name="next"/>.
     /// </summary>
-    public void KeysChange(Keyspace next)
+    public void OnSwapping(Keyspace next)
     {
         for (int index = 0; index < _watchers.Count; index++)
         {
             ReadOnlySpan<byte> key = _watchers.KeyAt(index);
             if (next.Peek(key).IsNone)
-                Expired(key);
+                OnExpired(key);
             else
-                Modified(key);
+                OnModified(key);
         }
     }
 
     private static bool IsOnlyClient(WatchSet watches, List<WatchSet> others) =>
-        watches.IsOfClient && !others.Exists(static other => other.IsOfClient);
+        watches.IsLocal && !others.Exists(static other => other.IsLocal);
 }

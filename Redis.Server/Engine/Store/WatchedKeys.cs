@@ -9,5 +9,5 @@ internal sealed class WatchedKeys(int database)
     public Dict<bool> Keys { get; } = new();
 
     /// <summary>Whether any of the keys existed at WATCH.</summary>
-    public bool SawAny { get; set; }
+    public bool AnyExisted { get; set; }
 }

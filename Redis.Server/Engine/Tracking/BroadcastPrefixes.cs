@@ -59,7 +59,7 @@ internal sealed class BroadcastPrefixes
     }
 
     /// <summary>Sends the pending invalidations: one message per prefix, with the keys in byte order.</summary>
-    public void Tell(Action<TrackingSession, IReadOnlyList<byte[]>> tell)
+    public void Flush(Action<TrackingSession, IReadOnlyList<byte[]>> send)
     {
         HasChanged = false;
         foreach (Listeners listeners in _prefixes.Values)
@@ -75,7 +75,7 @@ internal sealed class BroadcastPrefixes
                         .Select(changed => changed.Key)]
                     : all;
                 if (keys.Length > 0)
-                    tell(session, keys);
+                    send(session, keys);
             }
 
             listeners.Changed.Clear();

@@ -51,13 +51,13 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>The number of BCAST prefixes.</summary>
     public int Prefixes => _prefixes.Count;
 
-    /// <summary>Whether <see cref="TellOfOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
-    public bool HasUntold => _ownChanges.Count > 0 || _prefixes.HasChanged;
+    /// <summary>Whether <see cref="FlushOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
+    public bool HasPending => _ownChanges.Count > 0 || _prefixes.HasChanged;
 
     public void Enable(TrackingSession session, IReadOnlyList<byte[]> prefixes)
     {
         if (_sessions.Add(session) && _sessions.Count == 1)
-            databases.Observe(this);
+            databases.AddObserver(this);
 
         if (session.Has(TrackingModes.Broadcast))
         {
@@ -72,15 +72,15 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         _prefixes.Remove(session);
         if (_sessions.Remove(session) && _sessions.Count == 0)
         {
-            databases.Ignore(this);
-            ForgetKeys();
+            databases.RemoveObserver(this);
+            ClearKeys();
         }
     }
 
     /// <summary>Records that a client has read the keys of a command.</summary>
-    public void Remember(TrackingSession session, Command command, CommandArgs args)
+    public void TrackRead(TrackingSession session, Command command, CommandArgs args)
     {
-        if (!session.RemembersReads || command.Has(CommandFlags.PubSub))
+        if (!session.TracksReads || command.Has(CommandFlags.PubSub))
             return;
 
         _positions.Clear();
@@ -94,7 +94,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Items += readers.Add(session) ? 1 : 0;
         }
 
-        KeepWithin(_maxKeys);
+        EnforceLimit(_maxKeys);
     }
 
     /// <summary>
@@ -113,14 +113,14 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// Sets tracking-table-max-keys (0 means no limit) and evicts the excess. An evicted key is invalidated, because
     /// its next change could not be reported.
     /// </summary>
-    public void KeepWithin(long maxKeys)
+    public void EnforceLimit(long maxKeys)
     {
         _maxKeys = maxKeys;
         while (maxKeys > 0 && _readers.Count > maxKeys)
             Invalidate(_readers.KeyAt(_readers.Count - 1));
     }
 
-    public void Modified(ReadOnlySpan<byte> key)
+    public void OnModified(ReadOnlySpan<byte> key)
     {
         if (_prefixes.Count > 0)
             _prefixes.Changed(key, Running);
@@ -129,9 +129,9 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Invalidate(key);
     }
 
-    public void Flushed() => InvalidateAll();
+    public void OnFlushed() => InvalidateAll();
 
-    public void Event(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
     }
 
@@ -142,19 +142,19 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public void InvalidateAll()
     {
         foreach (TrackingSession session in _sessions)
-            Tell(session, null);
+            SendOrDefer(session, null);
 
-        ForgetKeys();
+        ClearKeys();
     }
 
     /// <summary>
     /// Sends the deferred invalidations of the running client: after its reply, or before it if
-    /// <paramref name="isAhead"/> is set.
+    /// <paramref name="beforeReply"/> is set.
     /// </summary>
-    public void TellOfOwnChanges(bool isAhead = false)
+    public void FlushOwnChanges(bool beforeReply = false)
     {
         foreach ((TrackingSession session, byte[]? key) in _ownChanges)
-            Send(session, key is null ? null : [key], isAhead);
+            Send(session, key is null ? null : [key], beforeReply);
 
         _ownChanges.Clear();
     }
@@ -163,7 +163,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public void Broadcast()
     {
         if (_prefixes.HasChanged)
-            _prefixes.Tell((session, keys) => Send(session, keys));
+            _prefixes.Flush((session, keys) => Send(session, keys));
     }
 
     private void Invalidate(ReadOnlySpan<byte> key)
@@ -179,11 +179,11 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         foreach (TrackingSession session in readers)
         {
             if (session.IsOn && !(session.Has(TrackingModes.NoLoop) && session.Client == Running))
-                Tell(session, name);
+                SendOrDefer(session, name);
         }
     }
 
-    private void Tell(TrackingSession session, byte[]? key)
+    private void SendOrDefer(TrackingSession session, byte[]? key)
     {
         if (session.Client == Running)
             _ownChanges.Add((session, key));
@@ -192,7 +192,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>Sends an invalidation to the client or its REDIRECT target. Null keys invalidate everything.</summary>
-    private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool isAhead = false)
+    private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool beforeReply = false)
     {
         ISubscriber receiver = session.Client;
         if (session.Redirect != 0)
@@ -200,7 +200,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             if (Find(session.Redirect) is not { } redirected)
             {
                 session.IsRedirectBroken = true;
-                TellOfBrokenRedirect(session);
+                SendRedirectBroken(session);
                 return;
             }
 
@@ -226,7 +226,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         }
 
         WriteKeys(keys, session.Client.ProtocolVersion);
-        receiver.Push(Message.Written, isAhead);
+        receiver.Push(Message.Written, beforeReply);
     }
 
     private void WriteKeys(IReadOnlyList<byte[]>? keys, int versionOfNull)
@@ -243,7 +243,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Message.BulkString(key);
     }
 
-    private void TellOfBrokenRedirect(TrackingSession session)
+    private void SendRedirectBroken(TrackingSession session)
     {
         if (session.Client.ProtocolVersion == 3)
         {
@@ -256,7 +256,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         }
     }
 
-    private void ForgetKeys()
+    private void ClearKeys()
     {
         _readers.Clear();
         Items = 0;

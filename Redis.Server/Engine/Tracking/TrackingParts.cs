@@ -9,7 +9,7 @@ internal static class TrackingParts
         public Invalidations Invalidations => context.Parts.Get(static own =>
         {
             Invalidations made = new(own.Databases);
-            own.Flushed = () => made.TellOfOwnChanges(isAhead: true);
+            own.Flushed = () => made.FlushOwnChanges(beforeReply: true);
             return made;
         });
     }

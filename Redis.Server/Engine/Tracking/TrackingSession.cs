@@ -49,7 +49,7 @@ internal sealed class TrackingSession(ISubscriber client)
     public bool Has(TrackingModes modes) => (Modes & modes) == modes;
 
     /// <summary>Whether the keys of the client's current command must be tracked.</summary>
-    public bool RemembersReads => !Has(TrackingModes.Broadcast)
+    public bool TracksReads => !Has(TrackingModes.Broadcast)
         && !(Has(TrackingModes.OptIn) && !IsCachingGiven)
         && !(Has(TrackingModes.OptOut) && IsCachingGiven);
 }

@@ -14,7 +14,7 @@ internal static class ClientDescription
     public static string Of(ClientConnection client) => Of(client, client.Session.LastCommand);
 
     /// <summary>Describes a client, with the command being executed instead of any pipelined after it.</summary>
-    public static string AtItsTurn(ClientConnection client) =>
+    public static string OfRunningCommand(ClientConnection client) =>
         Of(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);
 
     private static string Of(ClientConnection client, string command)
@@ -25,10 +25,10 @@ internal static class ClientDescription
         long now = Platform.TickCount;
         (int used, int free) = client.QueryBuffer;
         Traffic traffic = client.Traffic;
-        long waiting = client.Output.Waiting;
+        long waiting = client.Output.QueuedBytes;
         long overflow = Math.Max(0, waiting - ReplyBuffer);
         (int multi, long multiBytes) = transaction.IsOpen
-            ? (transaction.Frames.Count, transaction.Bytes) : transaction.UnderWay;
+            ? (transaction.Frames.Count, transaction.Bytes) : transaction.InFlight;
         return string.Create(CultureInfo.InvariantCulture,
             $"id={session.Id} addr={session.Address} laddr={session.LocalAddress} fd={client.Handle} name={session.Name} age={session.AgeSeconds} " +
             $"idle={(now - session.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
@@ -49,14 +49,14 @@ internal static class ClientDescription
             client.IsReplica ? "S" : "",
             client.Local.IsMonitor ? "O" : "",
             client.Local.Subscriptions.Total > 0 ? "P" : "",
-            client.Transaction.IsOpen || client.Transaction.UnderWay.Count >= 0 ? "x" : "",
-            client.IsHeldBack || client.Requests.Awaited is not null || client.Requests.Wait is not null ? "b" : "",
+            client.Transaction.IsOpen || client.Transaction.InFlight.Count >= 0 ? "x" : "",
+            client.IsPaused || client.Requests.BlockedEntry is not null || client.Requests.Wait is not null ? "b" : "",
             client.Requests.Tracking is not null ? "t" : "",
             client.Requests.Tracking is { IsRedirectBroken: true } ? "R" : "",
             client.Requests.Tracking?.Has(TrackingModes.Broadcast) == true ? "B" : "",
             client.Requests.Watches is { IsDirty: true } ? "d" : "",
             client.Session.IsOnUnixSocket ? "U" : "",
-            client.Requests.TakesFollowerReads ? "r" : "",
+            client.Requests.AllowsFollowerReads ? "r" : "",
             client.Session.IsExemptFromEviction ? "e" : "",
             client.Requests.LeavesAccessTimes ? "T" : "");
         return flags.Length > 0 ? flags : "N";

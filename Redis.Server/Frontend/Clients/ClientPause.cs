@@ -32,7 +32,7 @@ internal sealed class ClientPause : IDisposable
     public PauseKind Kind => _kind;
 
     /// <summary>The number of clients with a delayed request.</summary>
-    public int HeldBack => Volatile.Read(ref _heldBack);
+    public int PausedClients => Volatile.Read(ref _heldBack);
 
     /// <summary>
     /// Starts a pause. As in Redis, overlapping pauses combine to the later deadline and the stricter kind.
@@ -64,14 +64,14 @@ internal sealed class ClientPause : IDisposable
     }
 
     /// <summary>Completes when the pause ends, or immediately if there is none.</summary>
-    public Task EndAsync()
+    public Task WaitForEndAsync()
     {
         lock (_lock)
             return _kind == PauseKind.None ? Task.CompletedTask : _ended.Task;
     }
 
     /// <summary>Counts a client that starts (1) or stops (-1) waiting.</summary>
-    public void Count(int change) => Interlocked.Add(ref _heldBack, change);
+    public void AddPausedClients(int change) => Interlocked.Add(ref _heldBack, change);
 
     public void Dispose() => _timer.Dispose();
 

@@ -12,32 +12,32 @@ namespace Redis.Server.Frontend;
 internal static class ClientPorts
 {
     /// <summary>The endpoint at which a client reaches the node with the given peer address.</summary>
-    public static (string Host, int Port) PlaceOf(string address, ClientConnection client) =>
-        PlaceOf(address, client.Services.Options, client.Proof.IsEncrypted);
+    public static (string Host, int Port) EndpointOf(string address, ClientConnection client) =>
+        EndpointOf(address, client.Services.Options, client.TlsState.IsEncrypted);
 
     /// <summary>The same for a client that does or does not use TLS.</summary>
-    public static (string Host, int Port) PlaceOf(string address, ServerOptions options, bool withTls)
+    public static (string Host, int Port) EndpointOf(string address, ServerOptions options, bool withTls)
     {
         (string host, int port) = HostPort.Parse(address);
-        return HasBoth(options) && withTls != options.PeersUseTls
+        return HasPlainAndTls(options) && withTls != options.PeersUseTls
             ? (host, port + ((options.Tls.Port - options.Port) * (withTls ? 1 : -1)))
             : (host, port);
     }
 
     /// <summary>Whether nodes have both a plain and a TLS port.</summary>
-    public static bool HasBoth(ServerOptions options) => options is { Port: > 0, Tls.Port: > 0 };
+    public static bool HasPlainAndTls(ServerOptions options) => options is { Port: > 0, Tls.Port: > 0 };
 
     /// <summary>Rewrites the port of a MOVED or ASK reply for this client; null if it needs no change.</summary>
-    public static byte[]? Correct(ReadOnlySpan<byte> reply, ClientConnection client)
+    public static byte[]? RewriteRedirect(ReadOnlySpan<byte> reply, ClientConnection client)
     {
         ServerOptions options = client.Services.Options;
-        if (!HasBoth(options) || client.Proof.IsEncrypted == options.PeersUseTls
+        if (!HasPlainAndTls(options) || client.TlsState.IsEncrypted == options.PeersUseTls
             || SlotRefusal.AddressIn(reply) is not { } address)
         {
             return null;
         }
 
-        (string host, int port) = PlaceOf(address, client);
+        (string host, int port) = EndpointOf(address, client);
         string start = Encoding.ASCII.GetString(reply[..(reply.LastIndexOf((byte)' ') + 1)]);
         return Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{start}{host}:{port}\r\n"));
     }

@@ -10,8 +10,8 @@ internal sealed class ClientRegistry
     private long _accepted;
     private long _rejected;
     private long _evicted;
-    private long _cutOffForInput;
-    private long _cutOffForOutput;
+    private long _inputLimitDisconnects;
+    private long _outputLimitDisconnects;
     private long _queuedBytes;
     private readonly Lock _closing = new();
     private Traffic _closed;
@@ -40,7 +40,7 @@ internal sealed class ClientRegistry
     /// <summary>The largest input and output buffers among the connected clients.</summary>
     public (long Input, long Output) LargestBuffers => (
         _clients.Values.Select(client => (long)client.QueryBuffer.Used).DefaultIfEmpty().Max(),
-        _clients.Values.Select(client => client.Output.Waiting).DefaultIfEmpty().Max());
+        _clients.Values.Select(client => client.Output.QueuedBytes).DefaultIfEmpty().Max());
 
     /// <summary>All clients, oldest first.</summary>
     public IEnumerable<ClientConnection> All => _clients.Values.OrderBy(client => client.Session.Id);
@@ -68,14 +68,14 @@ internal sealed class ClientRegistry
     public void CountEvicted() => Interlocked.Increment(ref _evicted);
 
     /// <summary>Clients disconnected because of client-query-buffer-limit.</summary>
-    public long CutOffForInput => Volatile.Read(ref _cutOffForInput);
+    public long InputLimitDisconnects => Volatile.Read(ref _inputLimitDisconnects);
 
-    public void CountCutOffForInput() => Interlocked.Increment(ref _cutOffForInput);
+    public void CountInputLimitDisconnect() => Interlocked.Increment(ref _inputLimitDisconnects);
 
     /// <summary>Clients disconnected because of client-output-buffer-limit.</summary>
-    public long CutOffForOutput => Volatile.Read(ref _cutOffForOutput);
+    public long OutputLimitDisconnects => Volatile.Read(ref _outputLimitDisconnects);
 
-    public void CountCutOffForOutput() => Interlocked.Increment(ref _cutOffForOutput);
+    public void CountOutputLimitDisconnect() => Interlocked.Increment(ref _outputLimitDisconnects);
 
     public void CountRejected() => Interlocked.Increment(ref _rejected);
 
@@ -94,8 +94,8 @@ internal sealed class ClientRegistry
         Volatile.Write(ref _accepted, 0);
         Volatile.Write(ref _rejected, 0);
         Volatile.Write(ref _evicted, 0);
-        Volatile.Write(ref _cutOffForInput, 0);
-        Volatile.Write(ref _cutOffForOutput, 0);
+        Volatile.Write(ref _inputLimitDisconnects, 0);
+        Volatile.Write(ref _outputLimitDisconnects, 0);
         lock (_closing)
         {
             // Subtract the traffic of open connections, so that the total restarts at zero.

@@ -28,8 +28,8 @@ internal sealed class ClientServices
     /// </summary>
     public string Mode => Topology is null ? "standalone" : "cluster";
 
-    public SlotQuestions SlotQuestions =>
-        field ??= new SlotQuestions(Host.Application, Host.Consensus, () => Host.Router is { IsEnabled: true });
+    public SlotQueryBarrier SlotQuestions =>
+        field ??= new SlotQueryBarrier(Host.ApplyLoop, Host.Consensus, () => Host.Router is { IsEnabled: true });
 
     public SlotIndexer SlotIndexer => field ??= new SlotIndexer(this);
 
@@ -43,8 +43,8 @@ internal sealed class ClientServices
     public required Channels Channels { get; init; }
 
     /// <summary>Subscriptions that wait for the node to catch up.</summary>
-    public SubscriptionStarts SubscriptionStarts =>
-        field ??= new SubscriptionStarts(Host.Application, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
+    public SubscriptionBarrier SubscriptionStarts =>
+        field ??= new SubscriptionBarrier(Host.ApplyLoop, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
 
     public required Scripts Scripts { get; init; }
 
@@ -78,7 +78,7 @@ internal sealed class ClientServices
     public required ClusterMembership Membership { get; init; }
 
     /// <summary>The per-node objects of modules and other optional parts.</summary>
-    public PartsOf<ClientServices> Parts => field ??= new PartsOf<ClientServices>(this);
+    public AttachedParts<ClientServices> Parts => field ??= new AttachedParts<ClientServices>(this);
 
     public CommandMeter Meter => Host.Meter;
 
@@ -96,7 +96,7 @@ internal sealed class ClientServices
     public required UserEntries UserEntries { get; init; }
 
     /// <summary>Whether changes to users are replicated.</summary>
-    public bool SharesUsers => !Users.UsesFile && Host.Admission.State != NodeState.Uninitialized;
+    public bool ReplicatesUsers => !Users.UsesFile && Host.Admission.State != NodeState.Uninitialized;
 
     /// <summary>
     /// Whether the cluster has other nodes. True while a member is still reading its log and cannot know, so that it
@@ -108,19 +108,19 @@ internal sealed class ClientServices
     /// <summary>Authenticates a new or reset connection if, as far as this node knows, no password is needed.</summary>
     public void Admit(ClientSession session)
     {
-        session.IsAuthenticated = Users.LetsAnyoneIn;
-        session.AdmittedAt = session.IsAuthenticated && SharesUsers ? Host.ReadTime() : 0;
+        session.IsAuthenticated = Users.AllowsAnonymous;
+        session.AdmittedAt = session.IsAuthenticated && ReplicatesUsers ? Host.ReadTime() : 0;
     }
 
     public AclLog AclLog => field ??= new AclLog(() => Options.Security.AclLogMaxLength);
 
     public CrossProtocolScripting CrossProtocol => field ??= new CrossProtocolScripting(Logger);
 
-    public PeerRefusals Refusals => field ??= new PeerRefusals(Options, () => Platform.TickCount, Logger);
+    public PeerRefusalLog Refusals => field ??= new PeerRefusalLog(Options, () => Platform.TickCount, Logger);
 
     public ClientRegistry Clients { get; } = new();
 
-    public ReplyTimes ReplyTimes { get; } = new();
+    public ReplyLatencySampler ReplyLatency { get; } = new();
 
     public long StartedAt { get; } = Platform.UnixMilliseconds;
 
@@ -141,7 +141,7 @@ internal sealed class ClientServices
     /// <param name="mayHaveRun">
     /// Whether the transaction is an idempotent retry, whose growth is checked when it is applied.
     /// </param>
-    public bool HasQueuedTooMuch(Command command, bool mayHaveRun) => Options.Data.MaxMemory is > 0 and long limit
+    public bool ExceedsQueueMemory(Command command, bool mayHaveRun) => Options.Data.MaxMemory is > 0 and long limit
         && (command.Has(CommandFlags.DenyOom) && !mayHaveRun
             ? UsedMemory + Clients.QueuedBytes > limit
             : Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));

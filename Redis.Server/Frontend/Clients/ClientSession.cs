@@ -46,7 +46,7 @@ internal sealed class ClientSession
     public bool IsAuthenticated { get; set; }
 
     /// <summary>
-    /// When it was admitted without a password, by the leader's clock (<see cref="SharedUsers.LocksOut"/>); otherwise
+    /// When it was admitted without a password, by the leader's clock (<see cref="ReplicatedUsers.LocksOut"/>); otherwise
     /// 0.
     /// </summary>
     public long AdmittedAt { get; set; }
@@ -72,7 +72,7 @@ internal sealed class ClientSession
     public IModulePort? ModulePort { get; init; }
 
     /// <summary>What modules keep for this connection. Apply thread only.</summary>
-    public PartsOf<ClientSession> Parts => field ??= new PartsOf<ClientSession>(this);
+    public AttachedParts<ClientSession> Parts => field ??= new AttachedParts<ClientSession>(this);
 
     /// <summary>Whether it connected over the Unix socket.</summary>
     public bool IsOnUnixSocket { get; init; }

@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class LocalClient(ClientServices services, ClientConnection connection) : IRequester, ISubscriber
 {
-    private readonly OutputSlowness _slowness = new();
+    private readonly OutputLimitTracker _slowness = new();
     private bool _closesWhenIdle;
 
     public string Address => connection.Session.Address;
@@ -25,7 +25,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public int ProtocolVersion => Requests.ProtocolVersion;
 
-    public bool UsesTls => connection.Proof.IsEncrypted;
+    public bool UsesTls => connection.TlsState.IsEncrypted;
 
     public Subscriptions Subscriptions { get; } = new();
 
@@ -36,7 +36,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public bool IsMonitor { get; set; }
 
     /// <summary>Whether it is a subscriber or a monitor, and so receives unsolicited messages. Any thread.</summary>
-    public bool Listens => Subscriptions.Total > 0 || IsMonitor;
+    public bool ReceivesPushes => Subscriptions.Total > 0 || IsMonitor;
 
     /// <summary>The length of the request being executed, or 0.</summary>
     public int RequestBytes { get; private set; }
@@ -81,7 +81,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         if (command is LocalCommand local)
             return local.Run(connection, args, reply);
 
-        services.Host.Application.RunLocally(command, args, Requests.Database);
+        services.Host.ApplyLoop.RunLocally(command, args, Requests.Database);
         return true;
     }
 
@@ -91,8 +91,8 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
             reply.Error(Errors.NotInTransaction);
     }
 
-    public void Denied(AclReason reason, AclContext context, string what) => services.AclLog.Add(
-        new AclLogEntry(reason, context, what, UserName, ClientDescription.AtItsTurn(connection)));
+    public void OnDenied(AclReason reason, AclContext context, string what) => services.AclLog.Add(
+        new AclLogEntry(reason, context, what, UserName, ClientDescription.OfRunningCommand(connection)));
 
     public string AsTyped(string error)
     {
@@ -106,12 +106,12 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     /// Handles the loss of the leader that had this client's request. The connection closes after the replies so far,
     /// as if a single Redis had crashed. A subscriber stays connected and gets an error.
     /// </summary>
-    public void LoseLeader()
+    public void OnGroupUnreachable()
     {
         if (Subscriptions.Total == 0)
         {
             Requests.IsMuted = true;
-            Dismiss();
+            CloseAfterPending();
         }
     }
 
@@ -120,7 +120,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         ReadOnlySpan<byte> head = reply.Head;
         bool isMoved = head is [(byte)'-', (byte)'M', ..] && head.StartsWith("-MOVED "u8);
         bool mayRedirect = head is [(byte)'-', (byte)'M' or (byte)'A', ..];
-        if (mayRedirect && ClientPorts.Correct(head, connection) is { } corrected)
+        if (mayRedirect && ClientPorts.RewriteRedirect(head, connection) is { } corrected)
             connection.Output.Append(corrected);
         else
             reply.MoveTo(new ReplyQueue(connection.Output));
@@ -129,27 +129,27 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
             services.Hooks.Moved?.Invoke(connection);
     }
 
-    public void Answered()
+    public void OnAnswered()
     {
         connection.Pipeline.OnAnswered();
         CloseIfIdle();
         KillIfTooSlow();
     }
 
-    public void Push(ReadOnlySpan<byte> message, bool isAhead = false)
+    public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
-        services.Host.Application.Push(Requests, message, isAhead);
+        services.Host.ApplyLoop.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }
 
-    /// <inheritdoc cref="ISubscriber.Dismiss"/>
+    /// <inheritdoc cref="ISubscriber.CloseAfterPending"/>
     /// <remarks>Any thread.</remarks>
-    public void Dismiss() => connection.Output.ShutdownWhenSent();
+    public void CloseAfterPending() => connection.Output.ShutdownWhenSent();
 
     /// <summary>
     /// Closes the connection once all its requests are answered, unless it is a subscriber or a monitor.
     /// </summary>
-    public void DismissWhenIdle()
+    public void CloseWhenIdle()
     {
         _closesWhenIdle = true;
         CloseIfIdle();
@@ -174,13 +174,13 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         }
     }
 
-    public bool MayReceive(long bytes) => connection.Output.Waiting + bytes <= OutputLimit.MostAtOnce;
+    public bool MayReceive(long bytes) => connection.Output.QueuedBytes + bytes <= OutputLimit.EffectiveHardLimit;
 
     /// <summary>Closes the connection if its unsent output exceeds client-output-buffer-limit.</summary>
     /// <remarks>Any thread.</remarks>
     public void KillIfTooSlow()
     {
-        if (_slowness.Exceeds(OutputLimit, connection.Output.Waiting) && !connection.Output.IsClosed)
+        if (_slowness.Exceeds(OutputLimit, connection.Output.QueuedBytes) && !connection.Output.IsClosed)
             CutOff(lacksMemory: false);
     }
 
@@ -188,13 +188,13 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     {
         if (lacksMemory)
         {
-            connection.LackMemory("reply");
+            connection.LogOutOfMemory("reply");
         }
         else
         {
             services.Logger.LogWarning("Client {Id} at {Address} closed: its output exceeds client-output-buffer-limit",
                 connection.Session.Id, Address);
-            services.Clients.CountCutOffForOutput();
+            services.Clients.CountOutputLimitDisconnect();
         }
 
         connection.Kill();
@@ -202,7 +202,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     private void CloseIfIdle()
     {
-        if (_closesWhenIdle && Requests.InFlight == 0 && !connection.IsHeldBack && !Listens)
-            Dismiss();
+        if (_closesWhenIdle && Requests.InFlight == 0 && !connection.IsPaused && !ReceivesPushes)
+            CloseAfterPending();
     }
 }

@@ -43,7 +43,7 @@ internal sealed class ReportedRole(ClientServices services)
 
     /// <summary>Whether the reply describes this node as a follower of the leader.</summary>
     public bool IsFollower(ClientSession session, RoleQuery query) =>
-        services.Host.IsFollower && (services.Context.IsCopy || !IsMaster(session, query));
+        services.Host.IsFollower && (services.Context.IsReplica || !IsMaster(session, query));
 
     /// <summary>The same, and the client is disconnected when the answer becomes wrong. Apply thread only.</summary>
     public bool Report(ClientSession session, RoleQuery query)
@@ -53,7 +53,7 @@ internal sealed class ReportedRole(ClientServices services)
         if (!isMaster && !ServesWrites)
             _hasReportedOutage = true;
 
-        return !isMaster || (services.Host.IsFollower && services.Context.IsCopy);
+        return !isMaster || (services.Host.IsFollower && services.Context.IsReplica);
     }
 
     /// <summary>
@@ -75,7 +75,7 @@ internal sealed class ReportedRole(ClientServices services)
             return;
 
         (_announced, _hasReportedOutage) = (current, false);
-        services.Host.Application.Post(DisconnectMisinformed);
+        services.Host.ApplyLoop.Post(DisconnectMisinformed);
     }
 
     /// <summary>
@@ -93,13 +93,13 @@ internal sealed class ReportedRole(ClientServices services)
                 continue;
             }
 
-            client.Local.DismissWhenIdle();
-            notifies |= client.Session.IsStackExchange && client.Local.Listens;
+            client.Local.CloseWhenIdle();
+            notifies |= client.Session.IsStackExchange && client.Local.ReceivesPushes;
         }
 
         // A subscribed connection is never idle.
         if (notifies)
-            services.Channels.PublishNews(StackExchangeChannel, "*"u8.ToArray(), null);
+            services.Channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
     }
 
     private bool IsMaster(ClientSession session, RoleQuery query) => !services.Host.IsFollower

@@ -18,18 +18,18 @@ internal static class ClusterCommands
         new("cluster", -2, CommandFlags.None, AclCategories.None,
         [
             HelpRow.Of("CLUSTER"),
-            AboutSlots("slots", Topology(Slots)),
-            AboutSlots("shards", Topology(Shards)),
-            AboutSlots("nodes", Topology(Nodes)),
+            SlotOwnershipCommand("slots", Topology(Slots)),
+            SlotOwnershipCommand("shards", Topology(Shards)),
+            SlotOwnershipCommand("nodes", Topology(Nodes)),
             new LocalCommand("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
             new LocalCommand("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
-            AboutSlots("info", Info),
-            LocalCommand.OfNode("myid", 2, Flags, AclCategories.None, Alike(MyId)),
-            LocalCommand.OfNode("myshardid", 2, Flags, AclCategories.None, Alike(MyShardId)),
-            LocalCommand.OfNode("keyslot", 3, Flags, AclCategories.None, Alike(KeySlotOf)),
-            AboutKeys("countkeysinslot", 3, CommandFlags.Stale, CountKeysInSlot),
-            AboutKeys("getkeysinslot", 4, CommandFlags.Stale, GetKeysInSlot),
-            AboutKeys("slot-stats", -4, Flags, SlotStats),
+            SlotOwnershipCommand("info", Info),
+            LocalCommand.OfNode("myid", 2, Flags, AclCategories.None, ClientIndependent(MyId)),
+            LocalCommand.OfNode("myshardid", 2, Flags, AclCategories.None, ClientIndependent(MyShardId)),
+            LocalCommand.OfNode("keyslot", 3, Flags, AclCategories.None, ClientIndependent(KeySlotOf)),
+            SlotKeysCommand("countkeysinslot", 3, CommandFlags.Stale, CountKeysInSlot),
+            SlotKeysCommand("getkeysinslot", 4, CommandFlags.Stale, GetKeysInSlot),
+            SlotKeysCommand("slot-stats", -4, Flags, SlotStats),
         ]),
         new LocalCommand("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
             (client, _, reply) => SwitchReads(client, true, reply)),
@@ -40,7 +40,7 @@ internal static class ClusterCommands
 
     private delegate void GroupHandler(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply);
 
-    private delegate void AlikeHandler(ClientServices services, GroupView group, CommandArgs args, RespWriter reply);
+    private delegate void ClientIndependentHandler(ClientServices services, GroupView group, CommandArgs args, RespWriter reply);
 
     private static void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -51,7 +51,7 @@ internal static class ClusterCommands
     /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
     private static void SwitchReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
     {
-        client.Requests.TakesFollowerReads = takesFollowerReads;
+        client.Requests.AllowsFollowerReads = takesFollowerReads;
         reply.Ok();
     }
 
@@ -65,7 +65,7 @@ internal static class ClusterCommands
     /// <summary>
     /// Wraps a subcommand whose reply does not depend on the client, so that scripts can call it too.
     /// </summary>
-    private static NodeReplyHandler Alike(AlikeHandler handler) => (services, args, reply) =>
+    private static NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (services, args, reply) =>
     {
         if (!IsRefused(services, reply))
             handler(services, services.Host.Group, args, reply);
@@ -85,7 +85,7 @@ internal static class ClusterCommands
     };
 
     /// <summary>Creates a subcommand without arguments that reports slot ownership.</summary>
-    private static LocalCommand AboutSlots(string name, GroupHandler handler)
+    private static LocalCommand SlotOwnershipCommand(string name, GroupHandler handler)
     {
         return new LocalCommand(name, 2, Flags, AclCategories.None, Ask)
         {
@@ -105,7 +105,7 @@ internal static class ClusterCommands
     /// Creates a subcommand about the keys of a slot. The slot index may have to be built first, in slices between
     /// other work.
     /// </summary>
-    private static LocalCommand AboutKeys(string name, int arity, CommandFlags flags, GroupHandler handler)
+    private static LocalCommand SlotKeysCommand(string name, int arity, CommandFlags flags, GroupHandler handler)
     {
         LocalReplyHandler answer = Member(handler);
         return new LocalCommand(name, arity, flags, AclCategories.None, Ask)
@@ -138,7 +138,7 @@ internal static class ClusterCommands
         // Each slice is posted from the thread pool, so that a network thread never runs them all inline.
         static void Extend(ClientConnection client, Action<RespWriter> answer) => ThreadPool.UnsafeQueueUserWorkItem(_ =>
         {
-            IApplyLoop application = client.Services.Host.Application;
+            IApplyLoop application = client.Services.Host.ApplyLoop;
             application.Post(() =>
             {
                 client.Services.SlotIndexer.Step();
@@ -181,7 +181,7 @@ internal static class ClusterCommands
                 reply.Integer(range.Last);
                 foreach (NodeView node in shard.Nodes)
                 {
-                    (string host, int port) = ClientPorts.PlaceOf(node.Address, client);
+                    (string host, int port) = ClientPorts.EndpointOf(node.Address, client);
                     reply.ArrayHeader(4);
                     reply.BulkString(host);
                     reply.Integer(port);
@@ -220,8 +220,8 @@ internal static class ClusterCommands
 
     private static void ShowNode(in NodeView node, ServerOptions options, RespWriter reply)
     {
-        bool hasBoth = ClientPorts.HasBoth(options);
-        (string host, int port) = ClientPorts.PlaceOf(node.Address, options, withTls: !hasBoth && options.PeersUseTls);
+        bool hasBoth = ClientPorts.HasPlainAndTls(options);
+        (string host, int port) = ClientPorts.EndpointOf(node.Address, options, withTls: !hasBoth && options.PeersUseTls);
         reply.MapHeader(hasBoth ? 8 : 7);
         reply.BulkString("id"u8);
         reply.BulkString(node.Id);
@@ -230,7 +230,7 @@ internal static class ClusterCommands
         if (hasBoth)
         {
             reply.BulkString("tls-port"u8);
-            reply.Integer(ClientPorts.PlaceOf(node.Address, options, withTls: true).Port);
+            reply.Integer(ClientPorts.EndpointOf(node.Address, options, withTls: true).Port);
         }
 
         reply.BulkString("ip"u8);
@@ -288,7 +288,7 @@ internal static class ClusterCommands
     /// <summary>Formats a node's line of CLUSTER NODES, without the slots.</summary>
     private static string Describe(ClientConnection client, in NodeView node, ShardView shard, GroupView group)
     {
-        (string host, int port) = ClientPorts.PlaceOf(node.Address, client);
+        (string host, int port) = ClientPorts.EndpointOf(node.Address, client);
         string flags =
             $"{(IsSelf(node, group) ? "myself," : "")}{(node.Leads ? "master" : "slave")}{(node.HasFailed ? ",fail" : "")}";
         string leader = node.Leads ? "-" : shard.Nodes.FirstOrDefault(one => one.Leads).Id ?? "-";
@@ -373,7 +373,7 @@ internal static class ClusterCommands
         Keyspace keyspace = client.Services.Databases[0];
         SlotIndex index = IndexOf(client);
         index.Complete();
-        int[] keys = [.. index.Of((int)slot).Where(i => !keyspace.IsDueAt(i)).Take((int)Math.Min(count, int.MaxValue))];
+        int[] keys = [.. index.KeysOf((int)slot).Where(i => !keyspace.IsExpiredAt(i)).Take((int)Math.Min(count, int.MaxValue))];
         reply.ArrayHeader(keys.Length);
         foreach (int key in keys)
             reply.BulkString(keyspace.KeyAt(key));

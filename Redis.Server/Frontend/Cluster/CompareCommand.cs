@@ -55,7 +55,7 @@ internal static class CompareCommand
     private static async Task CompareAsync(ClientConnection client)
     {
         StateComparison result = await client.Services.Host.Replica.Digests.CompareAsync().ConfigureAwait(false);
-        client.Services.Host.Application.Complete(client.Requests, reply =>
+        client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
         {
             reply.MapHeader(4);
             reply.BulkString("outcome"u8);

@@ -17,7 +17,7 @@ internal static class HealthCommand
         new LocalCommand("raft.health", 1, Flags, AclCategories.Connection,
             (client, _, reply) => reply.Raw(Reply(client.Services)))
         {
-            AtOnce = Reply,
+            InlineReply = Reply,
             IsTransparent = true,
             IsAllowedToSubscribers = true,
         },

@@ -21,7 +21,7 @@ internal static class MemberCommands
     public static bool Submit(ClientConnection client, MembershipRequest request)
     {
         client.Services.Membership.Handle(request, outcome =>
-            client.Services.Host.Application.Complete(client.Requests, reply => Write(reply, request, outcome)));
+            client.Services.Host.ApplyLoop.Complete(client.Requests, reply => Write(reply, request, outcome)));
         return false;
     }
 
@@ -124,7 +124,7 @@ internal static class MemberCommands
     /// <summary>REPLACE voter learner [voter learner …]: the learners succeed the voters, all in one step.</summary>
     private static bool Replace(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!RequireVersion(client, GroupVersion.JointMembers, reply))
+        if (!RequireVersion(client, GroupVersion.JointConsensus, reply))
             return true;
 
         List<(int Voter, int Successor)> pairs = [];
@@ -188,7 +188,7 @@ internal static class MemberCommands
                 reply.Ok();
                 break;
             case { Status: MembershipStatus.Redirect }:
-                reply.Error($"MOVED 0 {HostPort.Plain(outcome.Text)}");
+                reply.Error($"MOVED 0 {HostPort.WithoutBrackets(outcome.Text)}");
                 break;
             case { Status: MembershipStatus.InDoubt }:
                 reply.Error(Errors.NotCommitted);

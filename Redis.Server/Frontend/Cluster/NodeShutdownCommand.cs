@@ -34,12 +34,12 @@ internal static class NodeShutdownCommand
     {
         IServerHost host = client.Services.Host;
         string? objection = await client.Services.Membership.VerifyRemovedAsync().ConfigureAwait(false);
-        host.Application.Complete(client.Requests, reply =>
+        host.ApplyLoop.Complete(client.Requests, reply =>
         {
             if (objection is null)
             {
                 reply.Ok();
-                host.Retire();
+                host.OnRemoved();
             }
             else
             {

@@ -16,7 +16,7 @@ internal static class RaftCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new(Gate.Explicit, -2, CommandFlags.None, AclCategories.None, handler: null),
+        new(Gate.RaftPrefix, -2, CommandFlags.None, AclCategories.None, handler: null),
         new LocalCommand("raft.cluster", -2, Flags, AclCategories.None, Cluster),
         new LocalCommand("raft.transfer_leader", -1, Flags, AclCategories.None, TransferLeader),
         new LocalCommand("raft.timeout_now", 1, Flags, AclCategories.None, TimeoutNow),
@@ -73,7 +73,7 @@ internal static class RaftCommands
         {
             reply.Error("ERR cluster id must be 32 characters"u8);
         }
-        else if (id is not null && !Words.IsOne(id))
+        else if (id is not null && !ConfigTokenizer.IsSingleWord(id))
         {
             reply.Error("ERR cluster id must have no spaces or control characters"u8);
         }
@@ -92,12 +92,12 @@ internal static class RaftCommands
         try
         {
             string id = await client.Services.Membership.BootstrapAsync(wanted).ConfigureAwait(false);
-            host.Application.Complete(client.Requests,
+            host.ApplyLoop.Complete(client.Requests,
                 reply => reply.SimpleString(Encoding.Latin1.GetBytes("OK " + id)));
         }
         catch (StorageException exception)
         {
-            host.Application.Complete(client.Requests, reply => reply.Error($"ERR {exception.Message}"));
+            host.ApplyLoop.Complete(client.Requests, reply => reply.Error($"ERR {exception.Message}"));
         }
     }
 
@@ -137,7 +137,7 @@ internal static class RaftCommands
         Task<string?> joining = client.Services.Membership.JoinAsync(addresses, gone.Token);
         while (await Task.WhenAny(joining, Platform.Delay(PollInterval)).ConfigureAwait(false) != joining)
         {
-            if (client.Requests.HasEnded)
+            if (client.Requests.HasInputEnded)
             {
                 await gone.CancelAsync().ConfigureAwait(false);
                 break;
@@ -145,7 +145,7 @@ internal static class RaftCommands
         }
 
         string? failure = await joining.ConfigureAwait(false);
-        client.Services.Host.Application.Complete(client.Requests, reply =>
+        client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
         {
             if (failure is null)
                 reply.Ok();
@@ -190,7 +190,7 @@ internal static class RaftCommands
     {
         IServerHost host = client.Services.Host;
         string? failure = await client.Services.Membership.TransferLeadershipAsync(target).ConfigureAwait(false);
-        host.Application.Complete(client.Requests, reply =>
+        host.ApplyLoop.Complete(client.Requests, reply =>
         {
             if (failure is null)
                 reply.Ok();

@@ -31,8 +31,8 @@ internal static class RaftConfigCommand
         }
         else if (args.Is(1, "set"u8) && args.Count == 4)
         {
-            if (client.Services.Options.Table.Set([(FullName(args[2]), ByteText.Of(args[3]))]) is { } refusal)
-                reply.Error(ByteText.Bytes(refusal));
+            if (client.Services.Options.Table.Set([(FullName(args[2]), ByteText.Decode(args[3]))]) is { } refusal)
+                reply.Error(ByteText.Encode(refusal));
             else
                 reply.Ok();
         }
@@ -44,7 +44,7 @@ internal static class RaftConfigCommand
 
     private static string FullName(ReadOnlySpan<byte> name)
     {
-        string text = ByteText.Of(name);
+        string text = ByteText.Decode(name);
         return text.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase) ? text : Prefix + text;
     }
 }

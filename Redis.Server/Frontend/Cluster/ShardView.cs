@@ -43,7 +43,7 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
         new(group.NameOf(member.Id), member.Address, member.Id == group.Leader?.Id)
         {
             IsDisconnected = member.Id != group.Self && !mesh.IsConnected(member.Id),
-            HasFailed = group.Leader is not null && mesh.LinkTo(member.Id) is { IsMissed: true },
+            HasFailed = group.Leader is not null && mesh.LinkTo(member.Id) is { IsDown: true },
         };
 
     private static ShardView Of(ShardGroup group) =>

@@ -36,8 +36,8 @@ internal sealed class SlotIndexer(ClientServices services)
             return;
 
         if (services.Topology is null && Platform.TickCount - Volatile.Read(ref _usedAt) > IdleMilliseconds)
-            services.Host.Application.Post(() => Keyspace.IndexSlots(services.Topology is not null));
+            services.Host.ApplyLoop.Post(() => Keyspace.IndexSlots(services.Topology is not null));
         else if (services.Topology is not null && IsIndexing)
-            services.Host.Application.Post(Step);
+            services.Host.ApplyLoop.Post(Step);
     }
 }

@@ -54,7 +54,7 @@ internal static class AclCommands
         }
         else
         {
-            users.SetOwn(name, rights);
+            users.SetLocal(name, rights);
             reply.Ok();
         }
     }
@@ -66,13 +66,13 @@ internal static class AclCommands
         {
             if (AclText.Of(args[i]) == UserDirectory.DefaultName)
             {
-                reply.Error(AclRules.DefaultStays);
+                reply.Error(AclRules.CannotRemoveDefault);
                 return;
             }
         }
 
         for (int i = 2; i < args.Count; i++)
-            deleted += client.Services.Users.DeleteOwn(AclText.Of(args[i])) ? 1 : 0;
+            deleted += client.Services.Users.DeleteLocal(AclText.Of(args[i])) ? 1 : 0;
 
         reply.Integer(deleted);
     }
@@ -150,7 +150,7 @@ internal static class AclCommands
             {
                 reply.BulkString(name);
                 if (listed == AclCategories.String)
-                    reply.BulkString(AbsentCommands.ArrayCategory);
+                    reply.BulkString(UnimplementedCommands.ArrayCategory);
             }
 
             return;
@@ -159,7 +159,7 @@ internal static class AclCommands
         string wanted = AclText.Of(args[2]);
         AclCategories category = CommandInfo.Categories.FirstOrDefault(
             one => one.Name.Equals(wanted, StringComparison.OrdinalIgnoreCase)).Category;
-        if (category == AclCategories.None && !AbsentCommands.AreNamedBy($"+@{wanted}"))
+        if (category == AclCategories.None && !UnimplementedCommands.AreNamedBy($"+@{wanted}"))
         {
             reply.Error("ERR Unknown category '"u8, args[2], "'"u8);
             return;

@@ -24,8 +24,8 @@ internal static class AclFileCommands
         }
         else
         {
-            users.ReplaceOwn(loaded);
-            WrittenText.Report(notUtf8, client.Services.Logger);
+            users.ReplaceLocal(loaded);
+            TextFile.WarnOfInvalidUtf8(notUtf8, client.Services.Logger);
             reply.Ok();
         }
     }
@@ -52,5 +52,5 @@ internal static class AclFileCommands
     }
 
     private static string PathOf(ClientConnection client) =>
-        client.Services.Options.PathOf(client.Services.Options.Security.AclFile);
+        client.Services.Options.ResolvePath(client.Services.Options.Security.AclFile);
 }

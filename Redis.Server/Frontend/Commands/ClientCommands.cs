@@ -265,7 +265,7 @@ internal static class ClientCommands
         IServerHost host = client.Services.Host;
         reply.Integer(found is not null
             && (WaitCommands.End(found.Requests, reason)
-                || host.Application.Unblock(found.Requests, reason)
+                || host.ApplyLoop.Unblock(found.Requests, reason)
                 || host.Router?.Unblock(found.Requests, reason) == true));
     }
 

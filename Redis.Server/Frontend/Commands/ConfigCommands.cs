@@ -22,7 +22,7 @@ internal static class ConfigCommands
     {
         List<string> patterns = [];
         for (int i = 2; i < args.Count; i++)
-            patterns.Add(ByteText.Of(args[i]));
+            patterns.Add(ByteText.Decode(args[i]));
 
         List<(string Name, string Value)> found = client.Services.Options.Table.Get(patterns,
             client.Services.Users.MaySetOptions(client.Session.User));
@@ -44,11 +44,11 @@ internal static class ConfigCommands
 
         List<(string Name, string Value)> pairs = [];
         for (int i = 2; i < args.Count; i += 2)
-            pairs.Add((ByteText.Of(args[i]), ByteText.Of(args[i + 1])));
+            pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
 
         ServerOptions options = client.Services.Options;
         if (options.Table.Set(pairs, client.Has(options.Security.ProtectedConfigs)) is { } refusal)
-            reply.Error(ByteText.Bytes(refusal));
+            reply.Error(ByteText.Encode(refusal));
         else
             reply.Ok();
     }
@@ -58,7 +58,7 @@ internal static class ConfigCommands
         if (ConfigRewrite.Write(client.Services.Options,
             ConfiguredUsers.Lines(client.Services.Users, client.Services.Options.Security)) is { } refusal)
         {
-            reply.Error(ByteText.Bytes(refusal));
+            reply.Error(ByteText.Encode(refusal));
         }
         else
         {

@@ -23,7 +23,7 @@ internal static class ConnectionCommands
         new LocalCommand("select", 2, Always, AclCategories.Connection, Select)
         {
             IsTransparent = true,
-            Ahead = SelectAhead,
+            OnArrival = SelectAhead,
             Handler = DatabaseCommands.Select,
             Traits = CommandTraits.Selects,
         },
@@ -103,7 +103,7 @@ internal static class ConnectionCommands
             return null; // the handler reports the error when the command runs
         }
 
-        if (number > 0 && client.Services.Host.IsHeldBack)
+        if (number > 0 && client.Services.Host.HasOlderMember)
             return [(byte)'-', .. Errors.OnlyFirstDatabase, (byte)'\r', (byte)'\n'];
 
         client.NextDatabase = (int)number;
@@ -138,7 +138,7 @@ internal static class ConnectionCommands
         AclUser? node = client.Services.NodeLogin.Find(user, password);
         if ((client.Services.Users.Authenticate(user, password) ?? node) is not { } account)
         {
-            client.Services.Refusals.NoteLogin(client.Session.Address, AclText.Of(user));
+            client.Services.Refusals.LogLogin(client.Session.Address, AclText.Of(user));
             client.Services.AclLog.Add(
                 new AclLogEntry(AclReason.Auth, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel,
                     AclText.Of(command), AclText.Of(user), ClientDescription.Of(client)));
@@ -205,7 +205,7 @@ internal static class ConnectionCommands
         if (login > 0 && !TryAuthenticate(client, args[0], args[login], args[login + 1], reply))
             return;
 
-        if (!client.Session.IsAuthenticated && !client.Services.Users.LetsAnyoneIn)
+        if (!client.Session.IsAuthenticated && !client.Services.Users.AllowsAnonymous)
         {
             reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
             return;
@@ -235,7 +235,7 @@ internal static class ConnectionCommands
         {
             reply.BulkString("role"u8);
             bool isReplica = client.Services.Role.IsFollower(client.Session, RoleQuery.Routing)
-                || client.Services.Context.IsCopy;
+                || client.Services.Context.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }
 
@@ -247,7 +247,7 @@ internal static class ConnectionCommands
     {
         client.Transaction.Close();
         if (client.Requests.Watches is { } watches)
-            client.Services.Host.Application.Unwatch(watches);
+            client.Services.Host.ApplyLoop.Unwatch(watches);
 
         client.Requests.Watches = null;
         client.Local.EndPushes();
@@ -259,7 +259,7 @@ internal static class ConnectionCommands
         client.Session.Login = client.Services.Users.Anonymous;
         client.Session.Node = null;
         client.Services.Admit(client.Session);
-        client.Requests.TakesFollowerReads = false;
+        client.Requests.AllowsFollowerReads = false;
         client.Requests.Database = 0;
         client.IsAsking = false;
         client.Requests.ProtocolVersion = 2;

@@ -25,7 +25,7 @@ internal static class HotKeysCommands
         }
         else if (HotKeyOptions.Parse(args, client.Services.Topology is not null, reply) is { } options)
         {
-            client.Services.Meter.HotKeys = new HotKeySearch(options);
+            client.Services.Meter.HotKeys = new HotKeyTracker(options);
             reply.Ok();
         }
     }

@@ -68,15 +68,15 @@ internal sealed class LocalCommand : Command
     /// Runs on arrival, to apply the command's effect on the requests pipelined after it. Returns an error reply, or
     /// null. The handler still runs in order.
     /// </summary>
-    public Func<ClientConnection, CommandArgs, byte[]?>? Ahead { get; init; }
+    public Func<ClientConnection, CommandArgs, byte[]?>? OnArrival { get; init; }
 
     /// <summary>
     /// Produces the reply on the network thread if the client has no other request pending, so that the command works
     /// while the apply thread is busy.
     /// </summary>
-    public Func<ClientServices, byte[]>? AtOnce { get; init; }
+    public Func<ClientServices, byte[]>? InlineReply { get; init; }
 
-    public override bool ActsAhead => Ahead is not null;
+    public override bool RunsOnReceipt => OnArrival is not null;
 
     /// <summary>Whether it may change replicated state although it is not flagged as a write.</summary>
     public bool MayChangeCluster { get; init; }
@@ -87,7 +87,7 @@ internal sealed class LocalCommand : Command
     /// <summary>
     /// Whether MULTI refuses to queue it. This is RedisRaft's rule, which COMMAND INFO does not show.
     /// </summary>
-    public bool IsBarredFromMulti { get; init; }
+    public bool IsForbiddenInMulti { get; init; }
 
     /// <summary>Whether it runs immediately between MULTI and EXEC instead of being queued.</summary>
     public bool IsNeverQueued { get; init; }

@@ -11,7 +11,7 @@ internal static class MemoryCommands
         [
             LocalCommand.OfNode("doctor", 2, CommandFlags.None, AclCategories.None,
                 (services, _, reply) => reply.VerbatimString("txt"u8,
-                    Encoding.ASCII.GetBytes(MemoryDoctor.Report(new MemoryFigures(services))))),
+                    Encoding.ASCII.GetBytes(MemoryDoctor.Report(new MemoryUsage(services))))),
             HelpRow.Of("MEMORY"),
             LocalCommand.OfNode("malloc-stats", 2, CommandFlags.None, AclCategories.None,
                 (_, _, reply) => reply.BulkString("Stats not supported for the current allocator"u8)),
@@ -58,7 +58,7 @@ internal static class MemoryCommands
 
     private static void Stats(ClientServices services, CommandArgs args, RespWriter reply)
     {
-        MemoryFigures memory = new(services);
+        MemoryUsage memory = new(services);
         Keyspace[] used = [.. services.Databases.Used.ToArray().Where(static keyspace => keyspace.Count > 0)];
         reply.MapHeader(35 + used.Length + (memory.OnceAnswers > 0 ? 1 : 0));
         Number(reply, "peak.allocated", memory.Peak);
@@ -99,7 +99,7 @@ internal static class MemoryCommands
         WriteHeap(memory, reply);
     }
 
-    private static void WriteHeap(MemoryFigures memory, RespWriter reply)
+    private static void WriteHeap(MemoryUsage memory, RespWriter reply)
     {
         Number(reply, "allocator.allocated", memory.Allocated);
         Number(reply, "allocator.active", memory.Committed);

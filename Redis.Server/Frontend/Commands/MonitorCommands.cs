@@ -20,7 +20,7 @@ internal static class MonitorCommands
     private static void Watch(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // As in Redis, a repeated MONITOR gets no reply.
-        if (client.Local.IsMonitor || client.Requests.HasEnded)
+        if (client.Local.IsMonitor || client.Requests.HasInputEnded)
             return;
 
         client.Local.IsMonitor = true;

@@ -47,7 +47,7 @@ internal static class SaveCommands
     {
         IServerHost host = client.Services.Host;
         string? failure = await host.Snapshots.TakeAsync(keepsTail: true).ConfigureAwait(false);
-        host.Application.Complete(client.Requests, reply =>
+        host.ApplyLoop.Complete(client.Requests, reply =>
         {
             if (failure is null)
                 reply.Ok();

@@ -63,7 +63,7 @@ internal static class ServerCommands
         return sections;
     }
 
-    private static void WriteText(string info, RespWriter reply) => reply.VerbatimString("txt"u8, ByteText.Bytes(info));
+    private static void WriteText(string info, RespWriter reply) => reply.VerbatimString("txt"u8, ByteText.Encode(info));
 
     /// <summary>
     /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Every acknowledged write is in the log, so SAVE only speeds up the
@@ -99,7 +99,7 @@ internal static class ServerCommands
             return true;
         }
 
-        if (!skipsSave && client.Services.Scripts.Watch.BusyError is { } busy)
+        if (!skipsSave && client.Services.Scripts.Monitor.BusyError is { } busy)
         {
             reply.Raw(busy);
             return true;
@@ -116,7 +116,7 @@ internal static class ServerCommands
             && await services.Host.Snapshots.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false) is not null
             && !isForced)
         {
-            services.Host.Application.Complete(client.Requests,
+            services.Host.ApplyLoop.Complete(client.Requests,
                 reply => reply.Error("ERR Errors trying to SHUTDOWN. Check logs."u8));
             return;
         }

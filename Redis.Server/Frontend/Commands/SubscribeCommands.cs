@@ -24,7 +24,7 @@ internal static class SubscribeCommands
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
             (client, args, reply) => Begin(client, args, reply, kind), keys)
         {
-            IsBarredFromMulti = true,
+            IsForbiddenInMulti = true,
             IsAllowedToSubscribers = true,
             Traits = CommandTraits.NamesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.NamesPatterns : 0),
         };
@@ -76,14 +76,14 @@ internal static class SubscribeCommands
     /// </summary>
     private static string? LateRefusal(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {
-        if (client.Services.Users.Shared.LocksOut(client.Session.AdmittedAt))
+        if (client.Services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
             return "NOAUTH Authentication required.";
 
         AclRights rights = client.Session.User.Rights;
         if (Array.Find(names, name => !rights.AllowsChannel(name, kind == SubscriptionKind.Pattern)) is not { } denied)
             return null;
 
-        client.Local.Denied(AclReason.Channel, AclContext.TopLevel, AclText.Of(denied));
+        client.Local.OnDenied(AclReason.Channel, AclContext.TopLevel, AclText.Of(denied));
         return "NOPERM No permissions to access a channel";
     }
 
@@ -99,7 +99,7 @@ internal static class SubscribeCommands
     /// <summary>Writes confirmations, which CLIENT REPLY OFF does not suppress.</summary>
     private static void WriteUnmuted(ClientConnection client, RespWriter reply, Action write)
     {
-        if (!client.Requests.HasEnded)
+        if (!client.Requests.HasInputEnded)
         {
             bool wasMuted = reply.IsMuted;
             reply.IsMuted = client.Requests.IsMuted;

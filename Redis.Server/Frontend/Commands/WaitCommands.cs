@@ -83,11 +83,11 @@ internal static class WaitCommands
             await Platform.Delay(PollInterval).ConfigureAwait(false);
             has = Count(client, wanted);
         }
-        while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasEnded
+        while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasInputEnded
             && !unblocked.Task.IsCompleted);
         client.Requests.Wait = null;
         bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
-        client.Services.Host.Application.Complete(client.Requests, reply =>
+        client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
         {
             if (fails)
                 reply.Error(Errors.Unblocked);
@@ -98,7 +98,7 @@ internal static class WaitCommands
 
     private static (bool IsLocal, int Others) Count(ClientConnection client, Wanted wanted)
     {
-        (bool isLocal, int others) = client.Services.Host.Consensus.HowManyHold(wanted.Index);
+        (bool isLocal, int others) = client.Services.Host.Consensus.CountCopies(wanted.Index);
         int external =
             client.Services.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
         return (isLocal, others + external);
@@ -108,7 +108,7 @@ internal static class WaitCommands
     {
         IServerHost host = client.Services.Host;
         wanted = default;
-        if (!host.AnswersClients && host.Consensus.RefusalUnlessLeader() is { } refusal)
+        if (!host.ForwardsRequests && host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             reply.Raw(refusal);
             return false;
@@ -121,7 +121,7 @@ internal static class WaitCommands
         long deadline = arguments.Timeout == 0 ? long.MaxValue
             : Platform.TickCount + Math.Min(arguments.Timeout, long.MaxValue / 2);
         long offset = client.Services.ExternalReplication?.Offsets?.Last ?? 0;
-        wanted = new Wanted(arguments, deadline, host.Application.AppliedIndex, offset);
+        wanted = new Wanted(arguments, deadline, host.ApplyLoop.AppliedIndex, offset);
         return true;
     }
 

@@ -12,7 +12,7 @@ internal static class CommandLine
     public static ServerOptions Parse(
         IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput)
     {
-        Refusals errors = new();
+        ConfigurationErrors errors = new();
         ServerOptions options = Parse(modules, arguments, standardInput, errors);
         errors.ThrowIfAny();
         return options;
@@ -24,7 +24,7 @@ internal static class CommandLine
     /// <exception cref="ConfigurationException">The arguments are malformed or a file cannot be read.</exception>
     public static ServerOptions Parse(
         IReadOnlyList<ServerModule> modules, IReadOnlyList<string> arguments, TextReader standardInput,
-        Refusals errors)
+        ConfigurationErrors errors)
     {
         ServerOptions options = new(modules);
         List<Directive> directives = [];
@@ -54,16 +54,16 @@ internal static class CommandLine
         }
         if (fromStandardInput)
             directives.AddRange(reader.ReadText("standard input", standardInput.ReadToEnd()));
-        directives.AddRange(Named([.. arguments.Take(last).Skip(first)]).SelectMany(reader.Resolve));
+        directives.AddRange(ParseDirectives([.. arguments.Take(last).Skip(first)]).SelectMany(reader.Resolve));
         DirectiveLoader.Load(options, directives, errors);
         return options;
     }
 
     /// <summary>Whether an argument names an option whose value is the next argument, whatever that looks like.</summary>
     public static bool TakesNextArgument(string argument) =>
-        IsName(argument) && argument != "--save" && Words.Split(argument[2..]) is [_];
+        IsName(argument) && argument != "--save" && ConfigTokenizer.Split(argument[2..]) is [_];
 
-    private static IEnumerable<Directive> Named(IReadOnlyList<string> arguments)
+    private static IEnumerable<Directive> ParseDirectives(IReadOnlyList<string> arguments)
     {
         int at = 0;
         while (at < arguments.Count)
@@ -72,8 +72,8 @@ internal static class CommandLine
             if (!IsName(name) || name.AsSpan(2).IsWhiteSpace())
                 throw new ConfigurationException(Source, 0, name, "an option starts with '--'");
             // The name and the value may be in the same argument: "--port 6380".
-            List<string> words = Words.Split(name[2..])
-                ?? throw new Directive(Source, 0, name[2..], []).Hidden.Refused("Unbalanced quotes");
+            List<string> words = ConfigTokenizer.Split(name[2..])
+                ?? throw new Directive(Source, 0, name[2..], []).Redacted.ToException("Unbalanced quotes");
             at++;
             if (words.Count == 1)
             {
@@ -85,7 +85,7 @@ internal static class CommandLine
             }
             for (; at < arguments.Count && !IsName(arguments[at]); at++)
                 words.Add(arguments[at]);
-            yield return new Directive(Source, 0, string.Join(' ', words.Select(Words.Quote)), words);
+            yield return new Directive(Source, 0, string.Join(' ', words.Select(ConfigTokenizer.Quote)), words);
         }
     }
 

@@ -30,7 +30,7 @@ internal sealed class ConfigReader
         {
             if (Directory.Exists(path))
                 throw new IOException("it is a directory. include DIRECTORY/*.conf takes the files in it");
-            text = WrittenText.ReadFile(path);
+            text = TextFile.ReadFile(path);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -42,13 +42,13 @@ internal sealed class ConfigReader
     private IEnumerable<Directive> ReadText(string source, string text, int depth)
     {
         int number = 0;
-        foreach (string raw in WrittenText.Lines(text))
+        foreach (string raw in TextFile.Lines(text))
         {
             number++;
             string line = raw.Trim(' ', '\t');
             if (line.Length == 0 || line[0] == '#')
                 continue;
-            foreach (Directive directive in Resolve(new(source, number, line, Words.SplitLine(line) ?? []), depth))
+            foreach (Directive directive in Resolve(new(source, number, line, ConfigTokenizer.SplitLine(line) ?? []), depth))
                 yield return directive;
         }
     }
@@ -58,20 +58,20 @@ internal sealed class ConfigReader
         if (directive.Is("include"))
             return Include(directive, depth + 1);
         if (directive.Is("dir") && directive.Words.Count == 2)
-            _directory = PathOf(directive.Words[1]);
+            _directory = ResolvePath(directive.Words[1]);
         return [directive];
     }
 
     private IEnumerable<Directive> Include(Directive directive, int depth)
     {
         if (directive.Words.Count != 2 || directive.Words[1].Length == 0)
-            throw directive.Refused("wrong number of arguments");
+            throw directive.ToException("wrong number of arguments");
         if (depth > MaxIncludeDepth)
-            throw directive.Refused("files include each other");
-        string path = PathOf(directive.Words[1]);
+            throw directive.ToException("files include each other");
+        string path = ResolvePath(directive.Words[1]);
         return FilePattern.IsPattern(path) ? FilePattern.Find(path).SelectMany(file => ReadFile(file, depth))
             : ReadFile(path, depth);
     }
 
-    private string PathOf(string path) => Path.GetFullPath(path, _directory);
+    private string ResolvePath(string path) => Path.GetFullPath(path, _directory);
 }

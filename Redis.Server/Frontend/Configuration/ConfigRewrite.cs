@@ -18,8 +18,8 @@ internal static class ConfigRewrite
             return "ERR The server is running without a config file";
         try
         {
-            string old = File.Exists(path) ? WrittenText.ReadFile(path) : "";
-            FileReplacement.Write(path, ByteText.Bytes(Rewrite(old, options.Table, userLines, writesDefaults)));
+            string old = File.Exists(path) ? TextFile.ReadFile(path) : "";
+            AtomicFile.Write(path, ByteText.Encode(Rewrite(old, options.Table, userLines, writesDefaults)));
             return null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -42,7 +42,7 @@ internal static class ConfigRewrite
     {
         List<string> lines = [];
         HashSet<Option> written = [];
-        foreach (string line in WrittenText.Lines(old.TrimEnd('\n', '\r')))
+        foreach (string line in TextFile.Lines(old.TrimEnd('\n', '\r')))
         {
             Directive directive = Parse(line);
             Option? option = directive.IsUnbalanced ? null : table.Find(directive.Name);
@@ -58,7 +58,7 @@ internal static class ConfigRewrite
             lines.Add(Signature);
         lines.AddRange(added.SelectMany(o => o.FileLines));
         lines.AddRange(userLines ?? []);
-        string end = WrittenText.LineEnd(old);
+        string end = TextFile.DetectLineEnding(old);
         return string.Join(end, lines.SkipWhile(line => line.Length == 0)) + end;
     }
 
@@ -66,12 +66,12 @@ internal static class ConfigRewrite
     private static Directive Parse(string line)
     {
         string text = line.Trim();
-        return new Directive("", 0, text, text.StartsWith('#') ? [] : Words.SplitLine(text) ?? []);
+        return new Directive("", 0, text, text.StartsWith('#') ? [] : ConfigTokenizer.SplitLine(text) ?? []);
     }
 
     /// <summary>
     /// Whether the line already sets the option's current value, so that the user's spelling can be kept.
     /// </summary>
     private static bool IsUpToDate(Directive line, Option option) =>
-        option.FileLines.Count() == 1 && option.IsSetBy(line.ArgumentsFor(option));
+        option.FileLines.Count() == 1 && option.MatchesValue(line.ArgumentsFor(option));
 }

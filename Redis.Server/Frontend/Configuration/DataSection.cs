@@ -5,13 +5,13 @@ internal sealed class DataSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
 
-    private readonly MemoryOption _maxMemory = table.Begin(OptionSection.Data).Add(new MemoryOption(
+    private readonly MemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MemoryOption(
         "maxmemory", 0, 0, None,
         "Memory for data; beyond it writes are refused. 0: no limit. In a container with a memory limit the default is about a third of that."));
 
     public long MaxMemory => _maxMemory.Value;
 
-    public void SuggestMaxMemory(long bytes) => _maxMemory.Suggest(bytes);
+    public void SetDefaultMaxMemory(long bytes) => _maxMemory.SetDefault(bytes);
 
     private readonly IntegerOption _databases = table.Add(new IntegerOption(
         "databases", 16, 1, int.MaxValue, "", OptionFlags.Immutable, "Number of databases; the same on all nodes."));
@@ -116,13 +116,13 @@ internal sealed class DataSection(OptionTable table)
     public long StreamNodeMaxEntries => _streamNodeMaxEntries.Value;
 
     private readonly IntegerOption _streamIdmpDuration = table.Add(new IntegerOption(
-        "stream-idmp-duration", StreamProducers.DefaultDuration, 1, StreamProducers.LongestDuration, "s", None,
+        "stream-idmp-duration", StreamProducers.DefaultDuration, 1, StreamProducers.MaxDuration, "s", None,
         "How long a new stream remembers the ids of XADD IDMP."));
 
     public long StreamIdmpDuration => _streamIdmpDuration.Value;
 
     private readonly IntegerOption _streamIdmpMaxSize = table.Add(new IntegerOption(
-        "stream-idmp-maxsize", StreamProducers.DefaultMost, 1, StreamProducers.HighestMost, "ids", None,
+        "stream-idmp-maxsize", StreamProducers.DefaultMaxSize, 1, StreamProducers.MaxSizeLimit, "ids", None,
         "How many of them it remembers for each producer."));
 
     public long StreamIdmpMaxSize => _streamIdmpMaxSize.Value;

@@ -7,7 +7,7 @@ internal sealed class DiagnosticsSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
 
-    private readonly IntegerOption _slowLogSlowerThan = table.Begin(OptionSection.Diagnostics).Add(new IntegerOption(
+    private readonly IntegerOption _slowLogSlowerThan = table.BeginSection(OptionSection.Diagnostics).Add(new IntegerOption(
         "slowlog-log-slower-than", 10000, -1, long.MaxValue, "µs", None,
         "Run time above which a command is kept in the slow log; -1: none, 0: all.")
     { ValkeyName = "commandlog-execution-slower-than" });
@@ -48,14 +48,14 @@ internal sealed class DiagnosticsSection(OptionTable table)
         "latency-tracking-info-percentiles", ["50", "99", "99.9"], ' ', "percentiles", None,
         "The percentiles in INFO latencystats.", CheckPercentiles)
     {
-        Adjust = words => [.. words.Select(Shorten)],
+        Adjust = words => [.. words.Select(NormalizePercentile)],
     });
 
     public IEnumerable<double> LatencyPercentiles =>
         _latencyPercentiles.Value.Select(p => double.Parse(p, CultureInfo.InvariantCulture));
 
     /// <summary>Normalizes a percentile as Redis prints it: 50 for 50.0, and at most six decimals.</summary>
-    private static string Shorten(string word) =>
+    private static string NormalizePercentile(string word) =>
         double.TryParse(word, NumberStyles.Float, CultureInfo.InvariantCulture, out double percentile)
             ? percentile.ToString("0.######", CultureInfo.InvariantCulture) : word;
 

@@ -8,7 +8,7 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     private static readonly SearchValues<char> NameCharacters =
         SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.");
 
-    public string Name => IsUnbalanced ? NameAlone : Words[0];
+    public string Name => IsUnbalanced ? NamePrefix : Words[0];
 
     public bool Is(string name) => !IsUnbalanced && Name.Equals(name, StringComparison.OrdinalIgnoreCase);
 
@@ -25,10 +25,10 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     public bool IsUnbalanced => Words.Count == 0;
 
     /// <summary>The text up to the first character that is not valid in a name. This also handles name=value.</summary>
-    public string NameAlone => Text.AsSpan().IndexOfAnyExcept(NameCharacters) is >= 0 and int end ? Text[..end] : Text;
+    public string NamePrefix => Text.AsSpan().IndexOfAnyExcept(NameCharacters) is >= 0 and int end ? Text[..end] : Text;
 
     /// <summary>A copy whose text omits the value, for error messages that must not reveal a password.</summary>
-    public Directive Hidden => NameAlone.Length == Text.Length ? this : this with { Text = $"{NameAlone} (hidden)" };
+    public Directive Redacted => NamePrefix.Length == Text.Length ? this : this with { Text = $"{NamePrefix} (hidden)" };
 
-    public ConfigurationException Refused(string reason) => new(Source, Line, Text, reason);
+    public ConfigurationException ToException(string reason) => new(Source, Line, Text, reason);
 }

@@ -4,89 +4,89 @@ namespace Redis.Server.Frontend;
 internal static class DirectiveLoader
 {
     // Directives that have no entry in the option table.
-    private static readonly string[] Others = ["include", "loadmodule", "rename-command", "user"];
+    private static readonly string[] SpecialDirectives = ["include", "loadmodule", "rename-command", "user"];
 
     /// <param name="options">Receives the values.</param>
     /// <param name="directives">The directives in the order in which they were read.</param>
     /// <param name="errors">Receives an error for each unknown or invalid directive.</param>
-    public static void Load(ServerOptions options, IEnumerable<Directive> directives, Refusals errors)
+    public static void Load(ServerOptions options, IEnumerable<Directive> directives, ConfigurationErrors errors)
     {
         List<(Option Option, Directive Line)> given = [];
         foreach (Directive line in directives)
         {
             errors.Try(() =>
             {
-                foreach (Directive directive in LoadedModule.WithOptions(line, options))
-                    Take(options, directive, given);
+                foreach (Directive directive in LoadModuleDirective.Expand(line, options))
+                    Apply(options, directive, given);
             });
         }
 
         foreach (Option option in options.Table.All)
         {
-            if (option.Objection is { } error)
-                errors.Add(given.FindLast(one => one.Option == option).Line.Refused(error));
+            if (option.ValidationError is { } error)
+                errors.Add(given.FindLast(one => one.Option == option).Line.ToException(error));
         }
 
-        if (!errors.AreNone)
+        if (!errors.IsEmpty)
             return; // skip the constraints: a rejected value could cause false conflicts
 
-        foreach (OptionPair pair in options.Table.Pairs)
+        foreach (OptionConstraint pair in options.Table.Constraints)
         {
-            if (pair.Objection() is { } error)
-                errors.Add(given.FindLast(one => pair.Has(one.Option)).Line.Refused(error));
+            if (pair.Validate() is { } error)
+                errors.Add(given.FindLast(one => pair.Involves(one.Option)).Line.ToException(error));
         }
     }
 
-    private static void Take(
+    private static void Apply(
         ServerOptions options, Directive directive, List<(Option Option, Directive Line)> given)
     {
         // A misspelled option may carry a password, so show a value only if its option is known not to be sensitive.
-        Directive shown = options.Table.Find(directive.NameAlone)?.Has(OptionFlags.Sensitive) == false
-            ? directive : directive.Hidden;
+        Directive shown = options.Table.Find(directive.NamePrefix)?.Has(OptionFlags.Sensitive) == false
+            ? directive : directive.Redacted;
         if (directive.IsUnbalanced)
-            throw shown.Refused("Unbalanced quotes in configuration line");
-        if (ByteText.HasBytes(directive.Text))
-            options.NotUtf8.Add($"{directive.Source}, line {directive.Line}");
-        if (TakeSpecial(options, directive))
+            throw shown.ToException("Unbalanced quotes in configuration line");
+        if (ByteText.HasEscapedBytes(directive.Text))
+            options.InvalidUtf8Locations.Add($"{directive.Source}, line {directive.Line}");
+        if (TryApplySpecial(options, directive))
             return;
         if (options.Table.Find(directive.Name) is not { } option)
-            throw shown.Refused($"Bad directive or wrong number of arguments{Guess(options, directive.NameAlone)}");
+            throw shown.ToException($"Bad directive or wrong number of arguments{FormatSuggestion(options, directive.NamePrefix)}");
         if (directive.Words.Count < 2 && !option.Has(OptionFlags.MultiWord))
-            throw shown.Refused("wrong number of arguments");
+            throw shown.ToException("wrong number of arguments");
         if (option.Load(directive.ArgumentsFor(option)) is { } reason)
-            throw shown.Refused(reason);
+            throw shown.ToException(reason);
         given.Add((option, shown));
     }
 
-    private static string Guess(ServerOptions options, string name) =>
+    private static string FormatSuggestion(ServerOptions options, string name) =>
         options.Table.Find(name) is not null ? ". Write a space between an option and its value"
-        : NameGuess.Find(name, options.Table.All.Select(option => option.Name).Concat(Others)) is { } meant
+        : NameSuggestion.Find(name, options.Table.All.Select(option => option.Name).Concat(SpecialDirectives)) is { } meant
             ? $". Did you mean {meant}?" : "";
 
-    private static bool TakeSpecial(ServerOptions options, Directive directive)
+    private static bool TryApplySpecial(ServerOptions options, Directive directive)
     {
         IReadOnlyList<string> arguments = directive.Arguments;
         switch (directive.Name.ToLowerInvariant())
         {
             case "loadmodule":
                 if (arguments.Count == 0)
-                    throw directive.Refused("wrong number of arguments");
+                    throw directive.ToException("wrong number of arguments");
                 options.LoadedModules.Add(arguments[0]);
                 return true;
             case "user":
                 if (arguments.Count == 0)
-                    throw directive.Refused("wrong number of arguments");
+                    throw directive.ToException("wrong number of arguments");
                 options.Security.Users.Add(directive);
                 return true;
             case "rename-command":
                 if (arguments.Count != 2)
-                    throw directive.Hidden.Refused("wrong number of arguments");
+                    throw directive.Redacted.ToException("wrong number of arguments");
                 options.Security.RenamedCommands.Add(directive);
                 return true;
             case "list-max-ziplist-entries" or "list-max-ziplist-value" or "lua-replicate-commands":
                 // Options of Redis 2.6 to 6.2, which redis-server 7.0 ignores as well.
                 if (arguments.Count != 1)
-                    throw directive.Refused("wrong number of arguments");
+                    throw directive.ToException("wrong number of arguments");
                 return true;
             default:
                 return false;

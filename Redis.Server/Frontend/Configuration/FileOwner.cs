@@ -12,8 +12,8 @@ internal static partial class FileOwner
 
     // The size of struct statx and the offsets of stx_uid and stx_gid, which are the same on every architecture.
     private const int StatusLength = 256;
-    private const int UserAt = 20;
-    private const int GroupAt = 24;
+    private const int UserOffset = 20;
+    private const int GroupOffset = 24;
 
     /// <summary>
     /// Gives a file the owner and group of another file. If the process may not change the owner, it still tries to set
@@ -35,8 +35,8 @@ internal static partial class FileOwner
             return; // glibc before 2.28 has no statx
         }
 
-        uint group = BinaryPrimitives.ReadUInt32LittleEndian(status[GroupAt..]);
-        if (Change(to, BinaryPrimitives.ReadUInt32LittleEndian(status[UserAt..]), group) != 0)
+        uint group = BinaryPrimitives.ReadUInt32LittleEndian(status[GroupOffset..]);
+        if (Change(to, BinaryPrimitives.ReadUInt32LittleEndian(status[UserOffset..]), group) != 0)
             _ = Change(to, Unchanged, group);
     }
 

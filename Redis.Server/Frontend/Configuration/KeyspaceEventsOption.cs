@@ -34,7 +34,7 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
 
     public override string Accepts => "letters of Ag$lshzxeKEtmdnocaSTIV";
 
-    public override IEnumerable<string> FileLines => [$"{Name} {Words.Quote(LettersOf(Value, default))}"];
+    public override IEnumerable<string> FileLines => [$"{Name} {ConfigTokenizer.Quote(LettersOf(Value, default))}"];
 
     protected override string? Parse(IReadOnlyList<string> words, out KeyspaceEventClasses value)
     {
@@ -58,13 +58,13 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
     protected override string Format(KeyspaceEventClasses value) => LettersOf(value,
         KeyspaceEventClasses.New | KeyspaceEventClasses.Overwritten | KeyspaceEventClasses.TypeChanged);
 
-    private static string LettersOf(KeyspaceEventClasses value, KeyspaceEventClasses omittedBesideAll)
+    private static string LettersOf(KeyspaceEventClasses value, KeyspaceEventClasses omittedWithAll)
     {
         StringBuilder text = new();
         if ((value & KeyspaceEventClasses.All) == KeyspaceEventClasses.All)
         {
             text.Append('A');
-            value &= ~(KeyspaceEventClasses.All | omittedBesideAll);
+            value &= ~(KeyspaceEventClasses.All | omittedWithAll);
         }
 
         foreach ((char letter, KeyspaceEventClasses bit) in Letters)

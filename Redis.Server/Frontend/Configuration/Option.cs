@@ -39,15 +39,15 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
 
     /// <summary>
     /// Like <see cref="Set"/>, but for startup. It accepts a well-formed value that the cluster does not support,
-    /// because a later line or the command line may override it. <see cref="Objection"/> is checked afterwards.
+    /// because a later line or the command line may override it. <see cref="ValidationError"/> is checked afterwards.
     /// </summary>
     public abstract string? Load(IReadOnlyList<string> words);
 
     /// <summary>The reason why a Raft cluster does not support the current value, or null if it does.</summary>
-    public abstract string? Objection { get; }
+    public abstract string? ValidationError { get; }
 
     /// <summary>Whether the words parse to the current value.</summary>
-    public abstract bool IsSetBy(IReadOnlyList<string> words);
+    public abstract bool MatchesValue(IReadOnlyList<string> words);
 
     /// <summary>
     /// Captures the current value, so that <see cref="Restore"/> can roll back a failed CONFIG SET of several options.
@@ -58,7 +58,7 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
 
     /// <summary>The configuration file lines that set the current value.</summary>
     public virtual IEnumerable<string> FileLines =>
-        [$"{Name} {(Has(OptionFlags.MultiWord) ? string.Join(' ', Text.Split(' ').Select(Words.Quote)) : Words.Quote(Text))}"];
+        [$"{Name} {(Has(OptionFlags.MultiWord) ? string.Join(' ', Text.Split(' ').Select(ConfigTokenizer.Quote)) : ConfigTokenizer.Quote(Text))}"];
 }
 
 /// <summary>An option whose value has the type <typeparamref name="T"/>.</summary>
@@ -72,15 +72,15 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
 
     public T Default { get; private set; } = initial;
 
-    private bool _isGiven;
+    private bool _isConfigured;
 
     /// <summary>
     /// Changes the default for this process. The value changes too, unless it was configured explicitly.
     /// </summary>
-    public void Suggest(T value)
+    public void SetDefault(T value)
     {
         Default = value;
-        Value = _isGiven ? Value : value;
+        Value = _isConfigured ? Value : value;
     }
 
     public override string Text => Format(Value);
@@ -90,20 +90,20 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
     /// <summary>
     /// The only value that a Raft cluster supports, with the reason; null if there is no such restriction.
     /// </summary>
-    public (T Value, string Because)? MustBe { get; init; }
+    public (T Value, string Because)? RequiredValue { get; init; }
 
-    public sealed override string? Objection => ObjectionTo(Value);
+    public sealed override string? ValidationError => Validate(Value);
 
     public sealed override string? Set(IReadOnlyList<string> words) =>
-        Parse(words, out T value) ?? ObjectionTo(value) ?? Take(value);
+        Parse(words, out T value) ?? Validate(value) ?? Assign(value);
 
     public sealed override string? Load(IReadOnlyList<string> words)
     {
-        _isGiven = true;
-        return Parse(words, out T value) ?? Take(value);
+        _isConfigured = true;
+        return Parse(words, out T value) ?? Assign(value);
     }
 
-    public sealed override bool IsSetBy(IReadOnlyList<string> words) =>
+    public sealed override bool MatchesValue(IReadOnlyList<string> words) =>
         Parse(words, out T value) is null && Format(value) == Text;
 
     public sealed override object? Capture() => Value;
@@ -115,10 +115,10 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
 
     protected abstract string Format(T value);
 
-    private string? ObjectionTo(T value) => MustBe is { } required && Format(value) != Format(required.Value)
-        ? $"must be {Words.Quote(Format(required.Value))}: {required.Because}" : null;
+    private string? Validate(T value) => RequiredValue is { } required && Format(value) != Format(required.Value)
+        ? $"must be {ConfigTokenizer.Quote(Format(required.Value))}: {required.Because}" : null;
 
-    private string? Take(T value)
+    private string? Assign(T value)
     {
         Value = value;
         return null;

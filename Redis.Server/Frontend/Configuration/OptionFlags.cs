@@ -32,7 +32,7 @@ internal enum OptionFlags
     /// The option does not exist in Redis. CONFIG SET accepts its current value even if the option is immutable,
     /// because tools write back the values that they have read.
     /// </summary>
-    Ours = 128,
+    NotInRedis = 128,
 
     /// <summary>
     /// The option names a file whose content may change, so CONFIG SET applies even an unchanged value.

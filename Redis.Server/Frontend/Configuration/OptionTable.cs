@@ -11,7 +11,7 @@ internal sealed class OptionTable
     private readonly List<Option> _options = [];
     private readonly Dictionary<string, Option> _byName = new(StringComparer.OrdinalIgnoreCase);
     private readonly List<(Predicate<Option> Concerns, Func<IReadOnlyList<Option>, string?> Apply)> _appliers = [];
-    private readonly Lock _changing = new();
+    private readonly Lock _setLock = new();
     private OptionSection _section;
     private int _position;
 
@@ -28,13 +28,13 @@ internal sealed class OptionTable
     public Option? Find(string name) => _byName.GetValueOrDefault(name);
 
     /// <summary>Starts a section. Options added after this call belong to it.</summary>
-    public OptionTable Begin(OptionSection section)
+    public OptionTable BeginSection(OptionSection section)
     {
         (_section, _position) = (section, _options.Count);
         return this;
     }
 
-    /// <summary>As <see cref="Begin"/>, but the rows are listed before an existing one. For modules.</summary>
+    /// <summary>As <see cref="BeginSection"/>, but the rows are listed before an existing one. For modules.</summary>
     public OptionTable BeginBefore(string name, OptionSection section)
     {
         (_section, _position) = (section, _options.IndexOf(_byName[name]));
@@ -54,17 +54,17 @@ internal sealed class OptionTable
     }
 
     /// <summary>The constraints between pairs of options.</summary>
-    public IReadOnlyList<OptionPair> Pairs { get; set; } = [];
+    public IReadOnlyList<OptionConstraint> Constraints { get; set; } = [];
 
     /// <summary>
     /// Registers a callback that applies the changes of a CONFIG SET. The callback returns null on success or the
     /// reason for a failure. After a failure, the old values are restored and the callback is called again to apply
     /// them.
     /// </summary>
-    /// <param name="concerns">Selects the options that the callback handles.</param>
+    /// <param name="filter">Selects the options that the callback handles.</param>
     /// <param name="apply">The callback. It receives at least one changed option.</param>
-    public void OnApply(Predicate<Option> concerns, Func<IReadOnlyList<Option>, string?> apply) =>
-        _appliers.Add((concerns, apply));
+    public void OnApply(Predicate<Option> filter, Func<IReadOnlyList<Option>, string?> apply) =>
+        _appliers.Add((filter, apply));
 
     /// <summary>
     /// Implements CONFIG GET. Each matching name or alias is returned once, in table order. An exact name is returned
@@ -81,9 +81,9 @@ internal sealed class OptionTable
         {
             if (option.Has(OptionFlags.Sensitive) && !withSecrets)
                 continue;
-            if (NameIn(option, option.Name, patterns) is { } name)
+            if (MatchName(option, option.Name, patterns) is { } name)
                 found.Add((name, option.Text));
-            if (option.Alias is not null && NameIn(option, option.Alias, patterns) is { } alias)
+            if (option.Alias is not null && MatchName(option, option.Alias, patterns) is { } alias)
                 found.Add((alias, option.Text));
             if (option.ValkeyName is { } valkeyName && patterns.Contains(valkeyName, StringComparer.OrdinalIgnoreCase))
                 found.Add((valkeyName, option.Text));
@@ -98,7 +98,7 @@ internal sealed class OptionTable
     /// </param>
     public string? Set(IReadOnlyList<(string Name, string Value)> pairs, bool mayChangeProtected = false)
     {
-        lock (_changing)
+        lock (_setLock)
         {
             List<Option> targets = [];
             string? refusal = FindTargets(pairs, mayChangeProtected, targets);
@@ -107,7 +107,7 @@ internal sealed class OptionTable
 
             object?[] captured = [.. targets.Select(t => t.Capture())];
             string[] before = [.. targets.Select(t => t.Text)];
-            refusal = SetAll(pairs, targets) ?? ObjectionTo(targets);
+            refusal = SetAll(pairs, targets) ?? CheckConstraints(targets);
             List<Option> changed = [.. targets.Where((t, i) => t.Text != before[i])];
             List<Option> applied = targets.FindAll(t => t.Has(OptionFlags.Volatile) || changed.Contains(t));
             refusal ??= Apply(applied);
@@ -127,7 +127,7 @@ internal sealed class OptionTable
     private static string Failed(string name, string reason) =>
         $"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}";
 
-    private static string? NameIn(Option option, string name, IReadOnlyList<string> patterns)
+    private static string? MatchName(Option option, string name, IReadOnlyList<string> patterns)
     {
         foreach (string pattern in patterns)
         {
@@ -152,7 +152,7 @@ internal sealed class OptionTable
             Option? option = Find(name);
             if (option is null)
                 return $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'";
-            bool isRestated = option.Has(OptionFlags.Ours | OptionFlags.FixedAfterInit) && option.Text == value;
+            bool isRestated = option.Has(OptionFlags.NotInRedis | OptionFlags.FixedAfterInit) && option.Text == value;
             if (option.Has(OptionFlags.Immutable) && !isRestated)
                 return Failed(name, "can't set immutable config");
             if (option.Has(OptionFlags.Protected) && !mayChangeProtected)
@@ -178,11 +178,11 @@ internal sealed class OptionTable
         return null;
     }
 
-    private string? ObjectionTo(List<Option> targets)
+    private string? CheckConstraints(List<Option> targets)
     {
-        foreach (OptionPair pair in Pairs)
+        foreach (OptionConstraint pair in Constraints)
         {
-            if (targets.Find(pair.Has) is { } changed && pair.Objection() is { } error)
+            if (targets.Find(pair.Involves) is { } changed && pair.Validate() is { } error)
                 return Failed(changed.Name, error);
         }
         return null;

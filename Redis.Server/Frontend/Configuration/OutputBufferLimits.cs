@@ -7,10 +7,10 @@ namespace Redis.Server.Frontend;
 internal readonly record struct OutputBufferLimit(long Hard, long Soft, int SoftSeconds)
 {
     // The capacity of an output queue, less a margin. It applies even if the hard limit is higher or disabled.
-    private const long Most = 1L << 30;
+    private const long MaxQueueBytes = 1L << 30;
 
     /// <summary>The effective hard limit in bytes.</summary>
-    public long MostAtOnce => Hard is > 0 and < Most ? Hard : Most;
+    public long EffectiveHardLimit => Hard is > 0 and < MaxQueueBytes ? Hard : MaxQueueBytes;
 }
 
 /// <summary>The output buffer limits for each client class.</summary>

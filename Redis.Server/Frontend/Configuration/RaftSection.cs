@@ -7,7 +7,7 @@ internal sealed class RaftSection(OptionTable table)
 {
     private const OptionFlags Fixed = OptionFlags.FixedAfterInit;
 
-    private readonly IntegerOption _id = table.Begin(OptionSection.Raft).Add(new IntegerOption(
+    private readonly IntegerOption _id = table.BeginSection(OptionSection.Raft).Add(new IntegerOption(
         "raft.id", 0, 0, int.MaxValue, "", Fixed, "This node's id; 0 lets the cluster choose one."));
 
     /// <summary>The configured node id; 0 lets the cluster assign one.</summary>
@@ -16,7 +16,7 @@ internal sealed class RaftSection(OptionTable table)
     private readonly TextOption _address = table.Add(new TextOption(
         "raft.addr", "", Fixed,
         "Address at which other nodes and clients reach this node; empty: the first non-local address that it listens on, with its port.",
-        HostPort.Check, "host:port"));
+        HostPort.Validate, "host:port"));
 
     /// <summary>
     /// The configured host:port, or empty. <see cref="ServerOptions.AdvertisedAddress"/> supplies the default.
@@ -24,7 +24,7 @@ internal sealed class RaftSection(OptionTable table)
     public string Address => _address.Value;
 
     private readonly WordsOption _bootstrap = table.Add(new WordsOption(
-        "raft.bootstrap", [], ',', "host:port,host:port,... | host:port/nodes", OptionFlags.Immutable | OptionFlags.Ours,
+        "raft.bootstrap", [], ',', "host:port,host:port,... | host:port/nodes", OptionFlags.Immutable | OptionFlags.NotInRedis,
         "Nodes that form a cluster by themselves, the same on each of them: a list, or one name of all and how many there must be; empty: use RAFT.CLUSTER INIT and JOIN.",
         CheckBootstrap));
 
@@ -35,10 +35,10 @@ internal sealed class RaftSection(OptionTable table)
     public IReadOnlyList<string> Bootstrap => BootstrapName is null ? _bootstrap.Value : [];
 
     /// <summary>The DNS form of raft.bootstrap; null if the option is empty or lists each node.</summary>
-    public BootstrapName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapName.Parse(only) : null;
+    public BootstrapDnsName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapDnsName.Parse(only) : null;
 
     private readonly TextOption _clusterName = table.Add(new TextOption(
-        "raft.cluster-name", "", OptionFlags.Ours,
+        "raft.cluster-name", "", OptionFlags.NotInRedis,
         "A new node joins only a cluster whose leader has the same name; empty: only one without a name.",
         CheckClusterName, "name"));
 
@@ -78,16 +78,16 @@ internal sealed class RaftSection(OptionTable table)
     public TimeSpan JoinTimeout => TimeSpan.FromMilliseconds(_joinTimeout.Value);
 
     private readonly IntegerOption _removeDeadAfter = table.Add(new IntegerOption(
-        "raft.remove-dead-after", 24 * 3600 * 1000, 0, int.MaxValue, "ms", OptionFlags.Ours,
+        "raft.remove-dead-after", 24 * 3600 * 1000, 0, int.MaxValue, "ms", OptionFlags.NotInRedis,
         "How long a member may be down before it is removed, provided that a newer node has replaced it; 0: never."));
 
     /// <summary>How long a member must be unreachable before it is replaced; zero disables automatic removal.</summary>
     public TimeSpan RemoveDeadAfter => TimeSpan.FromMilliseconds(_removeDeadAfter.Value);
 
     private readonly TextOption _preferredLeader = table.Add(new TextOption(
-        "raft.preferred-leader", "", OptionFlags.Ours,
+        "raft.preferred-leader", "", OptionFlags.NotInRedis,
         "The address of the member that should lead whenever it is healthy; the same on all nodes. Empty: none.",
-        HostPort.Check, "host:port"));
+        HostPort.Validate, "host:port"));
 
     public string PreferredLeader => _preferredLeader.Value;
 
@@ -108,7 +108,7 @@ internal sealed class RaftSection(OptionTable table)
     public TimeSpan ReconnectInterval => TimeSpan.FromMilliseconds(_reconnectInterval.Value);
 
     private readonly IntegerOption _digestInterval = table.Add(new IntegerOption(
-        "raft.digest-interval", 10_000, 0, int.MaxValue, "ms", OptionFlags.Ours,
+        "raft.digest-interval", 10_000, 0, int.MaxValue, "ms", OptionFlags.NotInRedis,
         "Least time between two comparisons of the nodes' data; it grows with the data. 0: only on RAFT.COMPARE."));
 
     public TimeSpan DigestInterval => TimeSpan.FromMilliseconds(_digestInterval.Value);
@@ -123,12 +123,12 @@ internal sealed class RaftSection(OptionTable table)
     /// Changes the default of raft.follower-proxy. Clients of a sharded deployment expect MOVED redirects, as from
     /// Redis Cluster.
     /// </summary>
-    public void SuggestFollowerProxy(bool value) => _followerProxy.Suggest(value);
+    public void SetDefaultFollowerProxy(bool value) => _followerProxy.SetDefault(value);
 
     private readonly EnumOption<FollowerRole> _followerRole = table.Add(new EnumOption<FollowerRole>(
         "raft.follower-role", FollowerRole.Auto,
         [("auto", FollowerRole.Auto), ("master", FollowerRole.Master), ("replica", FollowerRole.Replica)],
-        OptionFlags.Ours,
+        OptionFlags.NotInRedis,
         "The role that a follower reports. auto: master in HELLO and INFO replication, replica in ROLE and the full INFO."));
 
     public FollowerRole FollowerRole => _followerRole.Value;
@@ -147,8 +147,8 @@ internal sealed class RaftSection(OptionTable table)
     public long LogMaxCacheSize => _logMaxCacheSize.Value;
 
     /// <summary>Lowers the default log cache size for a process with a small heap.</summary>
-    public void SuggestLogMaxCacheSize(long maxBytes) =>
-        _logMaxCacheSize.Suggest(Math.Min(maxBytes, _logMaxCacheSize.Default));
+    public void CapDefaultLogMaxCacheSize(long maxBytes) =>
+        _logMaxCacheSize.SetDefault(Math.Min(maxBytes, _logMaxCacheSize.Default));
 
     private readonly YesNoOption _logFsync = table.Add(new YesNoOption(
         "raft.log-fsync", true, OptionFlags.None,
@@ -158,7 +158,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _scrubInterval = table.Add(new IntegerOption(
         "raft.scrub-interval", (long)DiskScrubber.DefaultInterval.TotalMilliseconds, 0, int.MaxValue, "ms",
-        OptionFlags.Ours, "Least pause between passes that re-read the node's files and repair them; 0: never."));
+        OptionFlags.NotInRedis, "Least pause between passes that re-read the node's files and repair them; 0: never."));
 
     public TimeSpan ScrubInterval => TimeSpan.FromMilliseconds(_scrubInterval.Value);
 
@@ -198,7 +198,7 @@ internal sealed class RaftSection(OptionTable table)
     public int SnapshotReqMaxSize => (int)Math.Min(_snapshotReqMaxSize.Value, int.MaxValue);
 
     private readonly EnumOption<LogVerbosity> _logLevel = table.Add(new EnumOption<LogVerbosity>(
-        "raft.loglevel", LogVerbosity.Notice, GeneralNames.LogVerbosities, OptionFlags.None,
+        "raft.loglevel", LogVerbosity.Notice, EnumNames.LogVerbosities, OptionFlags.None,
         "Lowest level of messages about consensus that are logged; loglevel applies as well."));
 
     public LogVerbosity LogLevel => _logLevel.Value;
@@ -231,7 +231,7 @@ internal sealed class RaftSection(OptionTable table)
 
     public bool TlsEnabled => _tlsEnabled.Value;
 
-    public FailureSection Failures { get; } = new(table);
+    public FaultInjectionSection Failures { get; } = new(table);
 
     private static (string, QuorumReads)[] QuorumReadNames =>
         [("yes", QuorumReads.Yes), ("no", QuorumReads.No), ("lease", QuorumReads.Lease)];
@@ -255,8 +255,8 @@ internal sealed class RaftSection(OptionTable table)
         new(name, initial, 1, int.MaxValue, "ms", OptionFlags.None, summary);
 
     private static string? CheckBootstrap(IReadOnlyList<string> addresses) =>
-        addresses is [var only] && BootstrapName.Parse(only) is not null ? null
-        : addresses.FirstOrDefault(address => HostPort.Check(address) is not null) is { } wrong
+        addresses is [var only] && BootstrapDnsName.Parse(only) is not null ? null
+        : addresses.FirstOrDefault(address => HostPort.Validate(address) is not null) is { } wrong
             ? $"'{wrong}' is not an address of the form host:port"
         : addresses.Distinct(StringComparer.OrdinalIgnoreCase).Count() < addresses.Count
             ? "an address stands there twice"

@@ -3,7 +3,7 @@ namespace Redis.Server.Frontend;
 /// <summary>The options for passwords, ACL users and access to dangerous commands.</summary>
 internal sealed class SecuritySection(OptionTable table)
 {
-    private readonly TextOption _requirePass = table.Begin(OptionSection.Security).Add(new TextOption(
+    private readonly TextOption _requirePass = table.BeginSection(OptionSection.Security).Add(new TextOption(
         "requirepass", "", OptionFlags.Sensitive, "Password of the default user; empty: none is needed."));
 
     public string RequirePass => _requirePass.Value;
@@ -26,7 +26,7 @@ internal sealed class SecuritySection(OptionTable table)
     public bool NewUsersSeeAllChannels => _aclPubSubDefault.Value == "allchannels";
 
     private readonly EnumOption<CommandAccess> _protectedConfigs = table.Add(new EnumOption<CommandAccess>(
-        "enable-protected-configs", CommandAccess.No, GeneralNames.CommandAccesses, OptionFlags.Immutable,
+        "enable-protected-configs", CommandAccess.No, EnumNames.CommandAccesses, OptionFlags.Immutable,
         "Who may CONFIG SET protected options (dir, dbfilename)."));
 
     public CommandAccess ProtectedConfigs => _protectedConfigs.Value;

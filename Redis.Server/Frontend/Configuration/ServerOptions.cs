@@ -18,8 +18,8 @@ internal sealed class ServerOptions(OptionTable table)
         foreach (ServerModule module in modules)
             module.AddOptions(this);
 
-        AcceptedOptions.AddTo(Table);
-        Table.Pairs = [.. OptionPairs.Of(this), .. Table.Pairs];
+        CompatibilityOptions.AddTo(Table);
+        Table.Constraints = [.. OptionConstraints.Create(this), .. Table.Constraints];
     }
 
     public OptionTable Table { get; } = table;
@@ -28,11 +28,11 @@ internal sealed class ServerOptions(OptionTable table)
     public IReadOnlyList<ServerModule> Modules { get; } = [];
 
     /// <summary>The option sections of those modules.</summary>
-    public PartsOf<ServerOptions> Parts => field ??= new PartsOf<ServerOptions>(this);
+    public AttachedParts<ServerOptions> Parts => field ??= new AttachedParts<ServerOptions>(this);
 
     public RaftSection Raft { get; } = new(table);
 
-    private readonly IntegerOption _port = table.Begin(OptionSection.Network).Add(new IntegerOption(
+    private readonly IntegerOption _port = table.BeginSection(OptionSection.Network).Add(new IntegerOption(
         "port", 6379, 0, 65535, "", None, "Port for clients and other nodes; 0: no plain TCP."));
 
     public int Port => (int)_port.Value;
@@ -76,7 +76,7 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The permissions of the Unix socket; None leaves them to the umask.</summary>
     public UnixFileMode UnixSocketPermissions => (UnixFileMode)Convert.ToInt32(_unixSocketPermissions.Value, 8);
 
-    private readonly DirectoryOption _dir = table.Begin(OptionSection.General).Add(new DirectoryOption(
+    private readonly DirectoryOption _dir = table.BeginSection(OptionSection.General).Add(new DirectoryOption(
         "dir", Environment.CurrentDirectory, OptionFlags.Protected, "The data directory."));
 
     /// <summary>The full path of the data directory.</summary>
@@ -89,7 +89,7 @@ internal sealed class ServerOptions(OptionTable table)
     public string DbFileName => _dbFileName.Value;
 
     private readonly EnumOption<LogVerbosity> _logLevel = table.Add(new EnumOption<LogVerbosity>(
-        "loglevel", LogVerbosity.Notice, [.. GeneralNames.LogVerbosities, ("nothing", LogVerbosity.Nothing)], None,
+        "loglevel", LogVerbosity.Notice, [.. EnumNames.LogVerbosities, ("nothing", LogVerbosity.Nothing)], None,
         "Lowest level that is logged."));
 
     public LogVerbosity LogLevel => _logLevel.Value;
@@ -110,7 +110,7 @@ internal sealed class ServerOptions(OptionTable table)
     private readonly YesNoOption _daemonize = table.Add(new YesNoOption(
         "daemonize", false, Immutable, "Run in the background, without a terminal. Under systemd it has no effect.")
     {
-        MustBe = OperatingSystem.IsWindows() ? (false, "on Windows run the server as a service") : null,
+        RequiredValue = OperatingSystem.IsWindows() ? (false, "on Windows run the server as a service") : null,
     });
 
     public bool Daemonize => _daemonize.Value;
@@ -121,7 +121,7 @@ internal sealed class ServerOptions(OptionTable table)
 
     public TimeSpan ShutdownTimeout => TimeSpan.FromSeconds(_shutdownTimeout.Value);
 
-    private readonly IntegerOption _maxClients = table.Begin(OptionSection.Clients).Add(new IntegerOption(
+    private readonly IntegerOption _maxClients = table.BeginSection(OptionSection.Clients).Add(new IntegerOption(
         "maxclients", 10000, 1, uint.MaxValue, "connections", None, "Maximum number of clients."));
 
     public int MaxClients => (int)Math.Min(_maxClients.Value, int.MaxValue);
@@ -177,14 +177,14 @@ internal sealed class ServerOptions(OptionTable table)
     /// The credentials with which nodes authenticate to each other, or null if they do not authenticate. Without a
     /// cluster user or password, requirepass is used.
     /// </summary>
-    public (string User, string Password)? NodeLogin =>
+    public (string User, string Password)? PeerCredentials =>
         Raft.ClusterPassword.Length > 0 || Raft.ClusterUser != "default" ? (Raft.ClusterUser, Raft.ClusterPassword)
         : Security.RequirePass.Length > 0 ? (Raft.ClusterUser, Security.RequirePass)
         : null;
 
     /// <summary>raft.addr or, if that is not set, the first externally reachable address with the peer port.</summary>
     public string AdvertisedAddress =>
-        Raft.Address.Length > 0 ? HostPort.Plain(Raft.Address) : $"{OwnAddresses.FirstReachable(Bind)}:{AdvertisedPort}";
+        Raft.Address.Length > 0 ? HostPort.WithoutBrackets(Raft.Address) : $"{LocalAddresses.FirstReachable(Bind)}:{AdvertisedPort}";
 
     /// <summary>
     /// The port of <see cref="AdvertisedAddress"/>. Unlike the address, it is known without listing network interfaces.
@@ -206,13 +206,13 @@ internal sealed class ServerOptions(OptionTable table)
     /// The locations of configuration lines that are not valid UTF-8. They are logged, because a password in such a
     /// line probably differs from the bytes that clients send.
     /// </summary>
-    public List<string> NotUtf8 { get; } = [];
+    public List<string> InvalidUtf8Locations { get; } = [];
 
     /// <summary>The full path of the configuration file, which CONFIG REWRITE updates; null if there is none.</summary>
     public string? ConfigFile { get; set; }
 
     /// <summary>Resolves a path against the data directory, as Redis does for logfile, aclfile and others.</summary>
-    public string PathOf(string relative) => Path.GetFullPath(relative, Directory);
+    public string ResolvePath(string relative) => Path.GetFullPath(relative, Directory);
 
     private static string? CheckDbFileName(string name) =>
         name.Length > 0 && Path.GetFileName(name) == name ? null : "dbfilename can't be a path, just a filename";

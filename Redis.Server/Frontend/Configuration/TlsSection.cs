@@ -6,7 +6,7 @@ internal sealed class TlsSection(OptionTable table)
     private const OptionFlags None = OptionFlags.None;
     private const OptionFlags Volatile = OptionFlags.Volatile;
 
-    private readonly IntegerOption _port = table.Begin(OptionSection.Tls).Add(new IntegerOption(
+    private readonly IntegerOption _port = table.BeginSection(OptionSection.Tls).Add(new IntegerOption(
         "tls-port", 0, 0, 65535, "", None, "Port for TLS clients; 0: none."));
 
     public int Port => (int)_port.Value;
@@ -54,7 +54,7 @@ internal sealed class TlsSection(OptionTable table)
 
     private readonly EnumOption<TlsClientAuthentication> _authClients =
         table.Add(new EnumOption<TlsClientAuthentication>(
-        "tls-auth-clients", TlsClientAuthentication.Yes, GeneralNames.TlsClientAuthentications, None,
+        "tls-auth-clients", TlsClientAuthentication.Yes, EnumNames.TlsClientAuthentications, None,
         "Whether clients must show a certificate."));
 
     public TlsClientAuthentication AuthClients => _authClients.Value;

@@ -71,7 +71,7 @@ internal sealed class ClientAcceptor(ClientServices services)
         }
         catch (CertificateRefusedException exception)
         {
-            services.Refusals.NoteCertificate(address, exception.Reason);
+            services.Refusals.LogCertificate(address, exception.Reason);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
@@ -96,7 +96,7 @@ internal sealed class ClientAcceptor(ClientServices services)
     public void Accept(Transport transport, bool isTcp)
     {
         long maxClients = services.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
-        bool isRefused = services.ProtectedMode.Refuses(transport.Remote);
+        bool isRefused = services.ProtectedMode.Rejects(transport.Remote);
         if (services.Clients.Count >= maxClients)
             _ = isRefused ? RejectAsync(transport, TooManyClients) : AcceptOverLimitAsync(transport, isTcp);
         else if (isRefused)

@@ -21,13 +21,13 @@ internal sealed class ClientConnection
     private volatile bool _hasLostUser;
     private bool _closing;
     private bool _isOverLimit;
-    private PeerIntroduction? _peer;
+    private InboundPeerHandshake? _peer;
     private ReplicaHandler? _replica;
 
     public ClientConnection(ClientServices services, Transport transport, ClientSession session)
     {
         _services = services;
-        _socket = new ClientSocket(transport, session, () => LackMemory("reply"));
+        _socket = new ClientSocket(transport, session, () => LogOutOfMemory("reply"));
         Session = session;
         Local = new LocalClient(services, this);
         Requests = new RequestStream(Local, Output);
@@ -59,7 +59,7 @@ internal sealed class ClientConnection
         || (access == CommandAccess.Local && ProtectedMode.IsLocal(_socket.Transport.Remote));
 
     /// <summary>What TLS proves about the other side.</summary>
-    public (bool IsEncrypted, bool ShowedCertificate) Proof =>
+    public (bool IsEncrypted, bool ShowedCertificate) TlsState =>
         (_socket.Transport.IsEncrypted, _socket.Transport.HasPeerCertificate);
 
     /// <summary>
@@ -88,11 +88,11 @@ internal sealed class ClientConnection
             == (IsReplica ? "replica" : Local.Subscriptions.Total > 0 ? "pubsub" : "normal");
 
     /// <summary>Whether its next request waits for the end of CLIENT PAUSE, or for a leader. Any thread.</summary>
-    public bool IsHeldBack => Pipeline.IsPaused;
+    public bool IsPaused => Pipeline.IsPaused;
 
     /// <summary>Whether it may be disconnected for being idle (timeout).</summary>
     public bool MayTimeOut =>
-        (Requests.InFlight == 0 || Requests.IsUnread) && !Local.Listens && !IsHeldBack && _peer is null
+        (Requests.InFlight == 0 || Requests.IsBackedUp) && !Local.ReceivesPushes && !IsPaused && _peer is null
             && _replica is null;
 
     /// <summary>
@@ -106,7 +106,7 @@ internal sealed class ClientConnection
 
     /// <summary>The connection's traffic counters.</summary>
     public Traffic Traffic =>
-        new(_socket.Bytes, Output.BytesSent, _socket.Reads, Output.Sends, Requests.Taken);
+        new(_socket.BytesReceived, Output.BytesSent, _socket.Reads, Output.Sends, Requests.LastAnswered);
 
     /// <summary>The bytes received and not yet run, and the free space after them.</summary>
     public (int Used, int Free) QueryBuffer =>
@@ -131,7 +131,7 @@ internal sealed class ClientConnection
         }
         catch (OutOfMemoryException)
         {
-            LackMemory("request");
+            LogOutOfMemory("request");
         }
         catch (Exception exception)
         {
@@ -163,7 +163,7 @@ internal sealed class ClientConnection
     /// <summary>
     /// Whether it has no unanswered request and gets no push messages, so that a reply can bypass the apply loop.
     /// </summary>
-    public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !Local.Listens
+    public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !Local.ReceivesPushes
         && !Transaction.IsOpen && Requests.Tracking is null;
 
     /// <summary>Answers an idle client from the network thread.</summary>
@@ -185,7 +185,7 @@ internal sealed class ClientConnection
     /// Revokes all permissions because the client's user was deleted, and closes the connection after the queued
     /// replies. Apply thread only.
     /// </summary>
-    public void LoseUser()
+    public void OnUserDeleted()
     {
         _hasLostUser = true;
         Session.Login = _services.Users.Anonymous;
@@ -218,22 +218,22 @@ internal sealed class ClientConnection
     public bool IsReplica => _replica is not null;
 
     /// <summary>Turns the connection into a link from another node.</summary>
-    public void BecomePeer(PeerIntroduction introduction) => _peer = introduction;
+    public void BecomePeer(InboundPeerHandshake introduction) => _peer = introduction;
 
     /// <summary>Turns the connection into a replication stream, after SYNC or PSYNC.</summary>
     public void BecomeReplica(ReplicaHandler handler) => _replica = handler;
 
     /// <summary>Logs that the connection is closed for lack of memory. Any thread.</summary>
-    public void LackMemory(string something) => _services.Logger.LogWarning(
+    public void LogOutOfMemory(string something) => _services.Logger.LogWarning(
         "Client {Id} at {Address} closed: this node has no memory left for its {Something}. INFO memory shows what it may use as total_system_memory",
         Session.Id, Session.Address, something);
 
     /// <summary>Closes the connection because a request exceeds client-query-buffer-limit.</summary>
-    public void EndForInput()
+    public void CloseForQueryBufferLimit()
     {
         _services.Logger.LogWarning("Client {Id} at {Address} closed: its request exceeds client-query-buffer-limit",
             Session.Id, Session.Address);
-        _services.Clients.CountCutOffForInput();
+        _services.Clients.CountInputLimitDisconnect();
         Abandon();
     }
 
@@ -242,13 +242,13 @@ internal sealed class ClientConnection
     /// </summary>
     public void OnInputEnded()
     {
-        Requests.HasEnded = true;
-        if (Requests.InFlight > 0 || Local.Listens || Requests.Tracking is not null)
+        Requests.HasInputEnded = true;
+        if (Requests.InFlight > 0 || Local.ReceivesPushes || Requests.Tracking is not null)
         {
-            _services.Host.Application.Post(() =>
+            _services.Host.ApplyLoop.Post(() =>
             {
                 Local.EndPushes();
-                _services.Host.Application.Unblock(Requests, UnblockReason.Disconnected);
+                _services.Host.ApplyLoop.Unblock(Requests, UnblockReason.Disconnected);
             });
         }
 
@@ -258,14 +258,14 @@ internal sealed class ClientConnection
     private void Unwatch()
     {
         if (Requests.Watches is { } watches)
-            _services.Host.Application.Post(() => _services.Host.Application.Unwatch(watches));
+            _services.Host.ApplyLoop.Post(() => _services.Host.ApplyLoop.Unwatch(watches));
     }
 
     private async Task ServeAsync()
     {
         while (true)
         {
-            await _socket.GoOnAsync().ConfigureAwait(false);
+            await _socket.YieldIfBusyAsync().ConfigureAwait(false);
             bool needsInput = Pipeline.SubmitBatch();
             _closing |= needsInput && _isOverLimit && _peer is null;
             if (IsEnding)
@@ -294,14 +294,14 @@ internal sealed class ClientConnection
                 return;
             }
 
-            if (Output.Waiting > Responder.MaxUnsentBytes)
-                await Output.EmptiedAsync().ConfigureAwait(false);
+            if (Output.QueuedBytes > Responder.MaxUnsentBytes)
+                await Output.WaitUntilEmptyAsync().ConfigureAwait(false);
 
-            if (_services.Host.RoomAsync() is { IsCompleted: false } room)
+            if (_services.Host.WaitForCapacityAsync() is { IsCompleted: false } room)
                 await room.ConfigureAwait(false);
 
             if (needsInput
-                && (Requests.HasEnded || !_socket.Add(await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
+                && (Requests.HasInputEnded || !_socket.Add(await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
             {
                 OnInputEnded();
                 _closing = true;

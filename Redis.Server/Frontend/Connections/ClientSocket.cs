@@ -46,19 +46,19 @@ internal sealed class ClientSocket
     public int Capacity => _input.Capacity;
 
     /// <summary>The total bytes received. Thread-safe.</summary>
-    public long Bytes => Volatile.Read(ref _bytesReceived);
+    public long BytesReceived => Volatile.Read(ref _bytesReceived);
 
     /// <summary>The total number of reads. Thread-safe.</summary>
     public long Reads => Volatile.Read(ref _reads);
 
     /// <summary>Marks bytes as parsed. Their memory stays valid until the next receive.</summary>
-    public void Take(int consumed) => _input.Consume(consumed);
+    public void Consume(int consumed) => _input.Consume(consumed);
 
     /// <summary>Discards the unparsed bytes.</summary>
     public void Clear() => _input.Consume(_input.Length);
 
     /// <inheritdoc cref="TransportReader.YieldIfBusyAsync"/>
-    public ValueTask GoOnAsync() => _input.YieldIfBusyAsync();
+    public ValueTask YieldIfBusyAsync() => _input.YieldIfBusyAsync();
 
     /// <summary>
     /// Waits for input. The caller passes the result to <see cref="Add"/>; an async method that did both would add a
@@ -81,7 +81,7 @@ internal sealed class ClientSocket
     /// Waits until a task completes or input arrives, so that a disconnect is detected while requests wait. Returns
     /// false at the end of the input. Beyond a limit of unparsed bytes it stops reading, which applies backpressure.
     /// </summary>
-    public async ValueTask<bool> ReceiveBesideAsync(Task ended, int needed, bool isBlocked)
+    public async ValueTask<bool> ReadAheadUntilAsync(Task ended, int needed, bool isBlocked)
     {
         bool mayRead = !_hasInputEnded && Length < (isBlocked ? MaxReadAheadWhileBlocked : MaxReadAhead);
         Task? reading = mayRead || _input.IsReadingAhead ? _input.ReadAhead(needed) : null;
@@ -101,7 +101,7 @@ internal sealed class ClientSocket
     public Task FlushAsync()
     {
         Output.Flush();
-        return Output.EmptiedAsync();
+        return Output.WaitUntilEmptyAsync();
     }
 
     /// <summary>

@@ -16,7 +16,7 @@ internal sealed class CrossProtocolScripting(ILogger logger)
     public static bool Is(CommandArgs args) => args.Is(0, "post"u8) || args.Is(0, "host:"u8);
 
     /// <summary>Logs a warning, at most once a minute. Thread-safe.</summary>
-    public void Note(string address)
+    public void LogWarning(string address)
     {
         long now = Platform.TickCount;
         long warnedAt = Volatile.Read(ref _warnedAt);

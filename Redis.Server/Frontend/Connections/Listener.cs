@@ -45,7 +45,7 @@ internal sealed class Listener : IDisposable
         }
 
         if (options.UnixSocket.Length > 0)
-            BindUnixSocket(options.PathOf(options.UnixSocket));
+            BindUnixSocket(options.ResolvePath(options.UnixSocket));
 
         if (_bound.TrueForAll(bound => bound.Socket is null))
         {
@@ -88,7 +88,7 @@ internal sealed class Listener : IDisposable
             }
 
             if (_services.HasPeers && _services.Options.Raft.Address.Length == 0)
-                _services.Host.IntroduceAnew();
+                _services.Host.AnnounceAddress();
 
             return null;
         }
@@ -125,12 +125,12 @@ internal sealed class Listener : IDisposable
         IEnumerable<string> before = _bound.Where(bound => bound.Port > 0).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
         bool isLost = fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address)
-            ? OwnAddresses.IsListenedOn(address, before) && !OwnAddresses.IsListenedOn(address, after)
-            : !OwnAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);
+            ? LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after)
+            : !LocalAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);
         return isLost ? $"the other nodes reach this one at {announced}" : null;
     }
 
-    private static bool IsLocal(string address) => OwnAddresses.IsLoopback(address.TrimStart('-'));
+    private static bool IsLocal(string address) => LocalAddresses.IsLoopback(address.TrimStart('-'));
 
     private void Close(IReadOnlyList<BoundAddress> addresses)
     {

@@ -83,7 +83,7 @@ internal sealed class Admission
         {
             return server.Role == RaftRole.Leader ? null
                 : server.Configuration.Find(server.Leader) is { } leader
-                    ? Encoding.ASCII.GetBytes($"-MOVED 0 {HostPort.Plain(leader.Address)}\r\n")
+                    ? Encoding.ASCII.GetBytes($"-MOVED 0 {HostPort.WithoutBrackets(leader.Address)}\r\n")
                 : NoLeader;
         }
 

@@ -16,7 +16,7 @@ internal interface IConsensus : IPeerReceiver
     RaftChange State { get; }
 
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
-    bool IsCurrent { get; }
+    bool IsUpToDateLeader { get; }
 
     /// <summary>The leader's address; null if no leader is known.</summary>
     string? LeaderAddress { get; }
@@ -27,7 +27,7 @@ internal interface IConsensus : IPeerReceiver
     int PendingEntryCount { get; }
 
     /// <summary>The backpressure on clients while too many bytes wait to be committed.</summary>
-    IntakeBound Intake { get; }
+    WriteBackpressure Backpressure { get; }
 
     /// <summary>Turns a connection's staged requests into proposals and reads, in order, and publishes them.</summary>
     void Submit(RequestStream stream);
@@ -50,23 +50,23 @@ internal interface IConsensus : IPeerReceiver
     ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done);
 
     /// <summary>Proposes an entry of the server's own; false if this node does not lead or is overloaded.</summary>
-    bool ProposePayload(byte[] payload, Action<ProposalFate> done);
+    bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done);
 
     /// <summary>Proposes an entry through the leader; false if none is known.</summary>
-    bool ProposeAnywhere(byte[] payload, Action<ProposalFate> done);
+    bool ProposeViaLeader(byte[] payload, Action<ProposalFate> done);
 
     /// <summary>
     /// A read barrier: calls back on the apply thread with true once everything committed by now is applied here, or
     /// with false if no leader confirms that. Returns false, without calling back, if no leader is known.
     /// </summary>
-    bool CatchUp(Action<bool> done);
+    bool ReadBarrier(Action<bool> done);
 
-    /// <summary>Like <see cref="CatchUp"/>, but waits for an election, up to raft.proxy-response-timeout.</summary>
-    void CatchUpWithNextLeader(Action<bool> done);
+    /// <summary>Like <see cref="ReadBarrier"/>, but waits for an election, up to raft.proxy-response-timeout.</summary>
+    void ReadBarrierAcrossElections(Action<bool> done);
 
     /// <summary>Null on the leader; otherwise the error reply that redirects the client.</summary>
     byte[]? RefusalUnlessLeader();
 
     /// <summary>Whether this node has synced an entry, and how many other members are known to have.</summary>
-    (bool IsLocal, int Others) HowManyHold(long index);
+    (bool IsLocal, int Others) CountCopies(long index);
 }

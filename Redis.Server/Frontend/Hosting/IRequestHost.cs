@@ -9,7 +9,7 @@ internal interface IRequestHost
     IShardRouter? Router { get; }
 
     /// <summary>Whether this node forwards its clients' writes when it does not lead (raft.follower-proxy).</summary>
-    bool AnswersClients { get; }
+    bool ForwardsRequests { get; }
 
     /// <summary>busy-reply-threshold, in milliseconds.</summary>
     long BusyThreshold { get; }
@@ -18,5 +18,5 @@ internal interface IRequestHost
     long ReadTime();
 
     /// <summary>Lifts the limit on committed entries that wait to be applied, or restores it.</summary>
-    void LiftBound(bool isLifted);
+    void LiftUnappliedLimit(bool isLifted);
 }

@@ -17,7 +17,7 @@ internal interface IServerHost : IRequestHost
     /// <summary>The low-level Raft node.</summary>
     RaftReplica Replica { get; }
 
-    IApplyLoop Application { get; }
+    IApplyLoop ApplyLoop { get; }
 
     /// <summary>Whether the node is uninitialized, joining, loading or serving, and what it answers meanwhile.</summary>
     Admission Admission { get; }
@@ -41,7 +41,7 @@ internal interface IServerHost : IRequestHost
     int AppliedGroupVersion { get; }
 
     /// <summary>Whether a member of an earlier release keeps the group version from rising.</summary>
-    bool IsHeldBack { get; }
+    bool HasOlderMember { get; }
 
     /// <summary>The Raft connections to the other members.</summary>
     PeerMesh Mesh { get; }
@@ -89,16 +89,16 @@ internal interface IServerHost : IRequestHost
     bool IsOutOfMemory { get; }
 
     /// <summary>Completes when backpressure allows reading more requests from clients.</summary>
-    Task RoomAsync();
+    Task WaitForCapacityAsync();
 
     /// <summary>Whether an applied configuration has removed the node with this id.</summary>
     bool WasRemoved(int nodeId);
 
     /// <summary>Ends this node after its removal from the cluster, and archives its files.</summary>
-    void Retire();
+    void OnRemoved();
 
     /// <summary>Reconnects to the other members, so that they learn this node's current address.</summary>
-    void IntroduceAnew();
+    void AnnounceAddress();
 
     /// <summary>Changes options that affect data, and proposes them if this node leads.</summary>
     void OverrideDataOptions(Func<DataOptions, DataOptions> change);

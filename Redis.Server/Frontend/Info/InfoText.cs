@@ -31,7 +31,7 @@ internal static class InfoText
     };
 
     /// <summary>Replaces the characters that delimit INFO's fields and sections.</summary>
-    public static string Plain(string word) => string.Join('_', word.Split('#', ':', '\r', '\n'));
+    public static string Sanitize(string word) => string.Join('_', word.Split('#', ':', '\r', '\n'));
 
     /// <summary>Formats a number with two decimals.</summary>
     public static string Decimal(double value) => value.ToString("0.00", CultureInfo.InvariantCulture);

@@ -7,7 +7,7 @@ internal static class MemoryDoctor
 {
     private const long MinUsedBytes = 5L << 20;
 
-    public static string Report(MemoryFigures memory)
+    public static string Report(MemoryUsage memory)
     {
         if (memory.Used < MinUsedBytes)
         {

@@ -8,7 +8,7 @@ internal static class MemoryInfo
 {
     public static void Write(StringBuilder text, ClientServices services)
     {
-        MemoryFigures memory = new(services);
+        MemoryUsage memory = new(services);
         Scripts scripts = services.Scripts;
         InfoText.Section(text, "Memory",
             ("used_memory", memory.Used),
@@ -43,7 +43,7 @@ internal static class MemoryInfo
             ("used_memory_scripts", scripts.Bytes),
             ("used_memory_scripts_human", InfoText.Human(scripts.Bytes)),
             ("used_memory_once_answers", memory.OnceAnswers),
-            ("number_of_once_answers", services.Databases.Answers.Count),
+            ("number_of_once_answers", services.Databases.StoredReplies.Count),
             ("maxmemory", memory.Limit),
             ("maxmemory_human", InfoText.Human(memory.Limit)),
             ("maxmemory_policy", "noeviction"),

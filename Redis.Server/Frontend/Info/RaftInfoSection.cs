@@ -37,7 +37,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "snapshotreq_received_bytes", host.SnapshotBytesReceived);
         Field(text, "disk_free_bytes", DiskSpace.FreeBytes(options.Directory));
         Field(text, "clock_ahead_milliseconds", -host.Clocks.Correction);
-        Field(text, "exec_throttled", host.Application.HandOverCount);
+        Field(text, "exec_throttled", host.ApplyLoop.HandOverCount);
         Field(text, "num_sessions", databases().Watchers);
         CompareCommand.WriteInfo(text, host.Replica.Digests);
         rows.Write("raft_stats", text);
@@ -96,7 +96,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "log_entries", cursors.Last - log.Base.Index);
         Field(text, "current_index", cursors.Last);
         Field(text, "commit_index", cursors.Committed);
-        Field(text, "last_applied_index", host.Application.AppliedIndex);
+        Field(text, "last_applied_index", host.ApplyLoop.AppliedIndex);
         Field(text, "file_size", log.FileSize);
         Field(text, "cache_memory_size", log.CacheBytes);
         Field(text, "cache_entries", log.CacheEntries);
@@ -118,7 +118,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
             $"id={member.Id},state={state},voting={(member.IsVoter ? "yes" : "no")},addr={address},port={port}," +
             $"last_conn_secs={link?.SecondsInState ?? -1},conn_errors={link?.ConnectionsFailed ?? 0},conn_oks={link?.ConnectionsMade ?? 0},"
             + $"version={link?.Version ?? 0}")
-            + (host.Clocks.Error(member.Id) is not 0 and long error
+            + (host.Clocks.OffsetOf(member.Id) is not 0 and long error
                 ? string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={error}") : ""));
     }
 

@@ -18,7 +18,7 @@ internal static class ReplicationInfo
     {
         RaftStatus? status = StatusOf(services);
         ReplicationOffsets offsets = OffsetsOf(services, status);
-        InfoText.Section(text, "Replication", ("role", asFollower || services.Context.IsCopy ? "slave" : "master"));
+        InfoText.Section(text, "Replication", ("role", asFollower || services.Context.IsReplica ? "slave" : "master"));
         if (asFollower)
             WriteLeader(text, status, offsets);
         else
@@ -118,7 +118,7 @@ internal static class ReplicationInfo
             services.Host.Self.ClusterId.PadRight(40, '0'),
             First: status?.LogBase.Index ?? 0,
             Last: status?.Cursors.Last ?? 0,
-            services.Host.Application.AppliedIndex,
+            services.Host.ApplyLoop.AppliedIndex,
             services.Host.Consensus.Read((_, log) => log.FileSize, 0L),
             OfIndex: static index => index);
 

@@ -139,14 +139,14 @@ internal sealed class ServerInfo
     {
         (long input, long output) = _services.Clients.LargestBuffers;
         // Blocked clients are replicated state, so only a node that has some of its own reports them.
-        BlockedClients? waiting = _services.Host.Application.BlockedClients > 0 ? _services.Databases.Blocked : null;
+        BlockedClients? waiting = _services.Host.ApplyLoop.BlockedClients > 0 ? _services.Databases.Blocked : null;
         InfoText.Section(text, "Clients",
             ("connected_clients", _services.Clients.Count),
             ("cluster_connections", 0),
             ("maxclients", _services.Options.MaxClients),
             ("client_recent_max_input_buffer", input),
             ("client_recent_max_output_buffer", output),
-            ("blocked_clients", _services.Host.Application.BlockedClients + _services.Pause.HeldBack
+            ("blocked_clients", _services.Host.ApplyLoop.BlockedClients + _services.Pause.PausedClients
                 + _services.Clients.InAnyOrder.Count(client => client.Requests.Wait is not null)),
             ("tracking_clients", _services.Invalidations.Clients),
             ("pubsub_clients", _services.Clients.InAnyOrder.Count(client => client.Local.Subscriptions.Total > 0)),
@@ -186,7 +186,7 @@ internal sealed class ServerInfo
             ("current_fork_perc", "0.00"),
             ("current_save_keys_processed", 0),
             ("current_save_keys_total", 0),
-            ("rdb_changes_since_last_save", host.Application.AppliedIndex - host.LatestSnapshot.Last.Index),
+            ("rdb_changes_since_last_save", host.ApplyLoop.AppliedIndex - host.LatestSnapshot.Last.Index),
             ("rdb_bgsave_in_progress", snapshots.IsInProgress ? 1 : 0),
             ("rdb_last_save_time", snapshots.LastTakenAt.ToUnixTimeSeconds()),
             ("rdb_last_bgsave_status", snapshots.ConsecutiveFailures == 0 ? "ok" : "err"),

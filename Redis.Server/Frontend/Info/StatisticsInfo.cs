@@ -69,8 +69,8 @@ internal static class StatisticsInfo
             ("io_threaded_writes_processed", 0),
             ("io_threaded_total_prefetch_batches", 0),
             ("io_threaded_total_prefetch_entries", 0),
-            ("client_query_buffer_limit_disconnections", services.Clients.CutOffForInput),
-            ("client_output_buffer_limit_disconnections", services.Clients.CutOffForOutput),
+            ("client_query_buffer_limit_disconnections", services.Clients.InputLimitDisconnects),
+            ("client_output_buffer_limit_disconnections", services.Clients.OutputLimitDisconnects),
             ("reply_buffer_shrinks", 0),
             ("reply_buffer_expands", 0),
             ("eventloop_cycles", iterations),
@@ -111,7 +111,7 @@ internal static class StatisticsInfo
         InfoText.Section(text, "Errorstats");
         foreach ((string code, long count) in statistics.ErrorCodes)
         {
-            text.Append(CultureInfo.InvariantCulture, $"errorstat_{InfoText.Plain(code)}:count={count}\r\n");
+            text.Append(CultureInfo.InvariantCulture, $"errorstat_{InfoText.Sanitize(code)}:count={count}\r\n");
         }
     }
 

@@ -20,7 +20,7 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     public IncomingCopy? Copy { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Any thread.</summary>
-    public bool IsReadOnly => context.IsCopy || Copy is not null;
+    public bool IsReadOnly => context.IsReplica || Copy is not null;
 
     /// <summary>Set while commands of the mirrored server run, which may write.</summary>
     public bool IsApplyingUpstream { get; set; }
@@ -54,7 +54,7 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
 
         copy.Databases.Now = context.Now;
         context.Databases.Flush();
-        context.Databases.TakeOver(copy.Databases);
+        context.Databases.ReplaceWith(copy.Databases);
         Replaced?.Invoke();
         return null;
     }

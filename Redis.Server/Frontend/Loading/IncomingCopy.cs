@@ -28,7 +28,7 @@ internal sealed class IncomingCopy : IDisposable
         _reader = new RdbReader(_chunks, options)
         {
             Loader = static () => new KeyLoader(),
-            DatabaseLimit = groupVersion >= GroupVersion.SourceDecides ? int.MaxValue : options.Databases,
+            DatabaseLimit = groupVersion >= GroupVersion.SourceBypassesLimits ? int.MaxValue : options.Databases,
             GroupVersion = groupVersion,
         };
         _thread = BackgroundThread.Start("incoming copy", Load);

@@ -30,10 +30,10 @@ internal sealed class LogSink : IDisposable
     /// <summary>Logs to the configured log file, or to standard output.</summary>
     /// <param name="options">The node's options.</param>
     /// <param name="starter">
-    /// The process that launched a daemon; it gets a copy of the lines until <see cref="LeaveStarter"/>.
+    /// The process that launched a daemon; it gets a copy of the lines until <see cref="DetachFromLauncher"/>.
     /// </param>
     public LogSink(ServerOptions options, Stream? starter = null)
-        : this(options.LogFile.Length > 0 ? options.PathOf(options.LogFile) : null, TimeProvider.System, starter,
+        : this(options.LogFile.Length > 0 ? options.ResolvePath(options.LogFile) : null, TimeProvider.System, starter,
             SystemLog.Open(options.Syslog))
     {
     }
@@ -60,7 +60,7 @@ internal sealed class LogSink : IDisposable
     {
         if (options.LogFile.Length == 0)
             return;
-        string path = options.PathOf(options.LogFile);
+        string path = options.ResolvePath(options.LogFile);
         if (Directory.Exists(path) || !Directory.Exists(Path.GetDirectoryName(path)))
         {
             string directive = $"logfile {options.LogFile}";
@@ -88,7 +88,7 @@ internal sealed class LogSink : IDisposable
     }
 
     /// <summary>Tells the launching process that startup has finished, and stops copying lines to it.</summary>
-    public void LeaveStarter() => _lines.TryAdd(StartupFinished);
+    public void DetachFromLauncher() => _lines.TryAdd(StartupFinished);
 
     /// <summary>Flushes the queued lines, waiting at most a second.</summary>
     public void Dispose()

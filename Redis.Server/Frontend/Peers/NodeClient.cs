@@ -8,10 +8,10 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
 {
     /// <summary>Sends one request on a new connection. Returns its reply, or the error of the login.</summary>
     /// <exception cref="IOException">No reply arrived.</exception>
-    public async Task<RespReply> AskAsync(string address, IReadOnlyList<string> words, CancellationToken cancellation)
+    public async Task<RespReply> CallAsync(string address, IReadOnlyList<string> words, CancellationToken cancellation)
     {
         using RespClient client = await DialAsync(address, cancellation).ConfigureAwait(false);
-        return await LogInAsync(client, options.NodeLogin, cancellation).ConfigureAwait(false)
+        return await LogInAsync(client, options.PeerCredentials, cancellation).ConfigureAwait(false)
             ?? await client.CallAsync(words, cancellation).ConfigureAwait(false);
     }
 
@@ -24,7 +24,7 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
         try
         {
             RespReply? refusal =
-                await LogInAsync(client, login ?? options.NodeLogin, cancellation).ConfigureAwait(false);
+                await LogInAsync(client, login ?? options.PeerCredentials, cancellation).ConfigureAwait(false);
             return refusal is null ? client : throw new IOException($"{address} answers: {refusal}");
         }
         catch
@@ -37,7 +37,7 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     /// <summary>Verifies by a handshake that a node is at an address, and closes the connection.</summary>
     /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
     /// <exception cref="IOException">The node is not at that address; the message says why.</exception>
-    public async Task MeetAsync(Func<PeerIdentity> self, int nodeId, string address, CancellationToken cancellation)
+    public async Task VerifyPeerAsync(Func<PeerIdentity> self, int nodeId, string address, CancellationToken cancellation)
     {
         try
         {

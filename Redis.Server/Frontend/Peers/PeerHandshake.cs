@@ -21,7 +21,7 @@ internal enum PeerPurpose
 /// The outbound side of the handshake that turns a client connection into a peer connection, so that a node needs only
 /// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
 /// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The ids keep a
-/// node from talking to whichever process now has a member's old address. <see cref="PeerIntroduction"/> is the inbound
+/// node from talking to whichever process now has a member's old address. <see cref="InboundPeerHandshake"/> is the inbound
 /// side.
 /// </summary>
 internal static class PeerHandshake
@@ -66,10 +66,10 @@ internal static class PeerHandshake
     /// <exception cref="IOException">The handshake failed or timed out; the message says why.</exception>
     public static async Task<int> DialAsync(Transport transport, PeerIdentity identity, int to, PeerPurpose purpose)
     {
-        transport.SetUserTimeout(identity.Patience);
+        transport.SetUserTimeout(identity.Timeout);
 
         // The TCP timeout does not detect a hung process, because its kernel still acknowledges data.
-        using CancellationTokenSource limit = Platform.NewTimeout(identity.Patience);
+        using CancellationTokenSource limit = Platform.NewTimeout(identity.Timeout);
         using CancellationTokenRegistration closing = limit.Token.Register(transport.Close);
         try
         {
@@ -77,7 +77,7 @@ internal static class PeerHandshake
         }
         catch (Exception exception) when (limit.IsCancellationRequested && exception is not NodeRemovedException)
         {
-            throw new IOException($"no answer within {identity.Patience.TotalMilliseconds:0} ms", exception);
+            throw new IOException($"no answer within {identity.Timeout.TotalMilliseconds:0} ms", exception);
         }
     }
 
@@ -121,7 +121,7 @@ internal static class PeerHandshake
     }
 
     /// <summary>The newest version that both sides support, or 0 if there is none.</summary>
-    public static int Settle(long offered) =>
+    public static int Negotiate(long offered) =>
         offered < GroupVersion.Oldest ? 0 : (int)Math.Min(offered, GroupVersion.Newest);
 
     /// <summary>Why a peer with this version is refused in a group of that version; null if it is accepted.</summary>

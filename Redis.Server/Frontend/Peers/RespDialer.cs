@@ -18,7 +18,7 @@ internal static class RespDialer
             Transport transport = TcpDialer
                 .ConnectAsync(host, port, timeout, tls, CancellationToken.None, avoidsSocketLoop: true)
                 .GetAwaiter().GetResult();
-            return new RespClient(transport, transport.Close) { Patience = timeout };
+            return new RespClient(transport, transport.Close) { ReplyTimeout = timeout };
         }
         catch (Exception exception) when (exception is SocketException or IOException)
         {

@@ -13,7 +13,7 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
 
     public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
     {
-        RespReply reply = await client.AskAsync(address, ["RAFT.BOOTSTRAP"], cancellationToken).ConfigureAwait(false);
+        RespReply reply = await client.CallAsync(address, ["RAFT.BOOTSTRAP"], cancellationToken).ConfigureAwait(false);
         return reply.Items is [var instance, var phase, var clusterId, var seeds, ..]
             ? new(instance.Text, phase.Text, clusterId.Text, seeds.Text,
                 reply.Items.Count > 4 ? reply.Items[4].Text : "")
@@ -23,7 +23,7 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     public async Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken)
     {
         RespReply reply =
-            await client.AskAsync(address, ["RAFT.NODE", "INSTANCE"], cancellationToken).ConfigureAwait(false);
+            await client.CallAsync(address, ["RAFT.NODE", "INSTANCE"], cancellationToken).ConfigureAwait(false);
 
         // On a node that only joins, the cluster's user may lack the permission for RAFT.NODE.
         return !reply.IsError ? new(MembershipStatus.Done, reply.Text)
@@ -32,14 +32,14 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     }
 
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
-        (await client.AskAsync(address, ["RAFT.HEALTH"], cancellationToken).ConfigureAwait(false))
+        (await client.CallAsync(address, ["RAFT.HEALTH"], cancellationToken).ConfigureAwait(false))
             .Text == "leader ready";
 
     public async Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken)
     {
         try
         {
-            await client.MeetAsync(self, nodeId, address, cancellationToken).ConfigureAwait(false);
+            await client.VerifyPeerAsync(self, nodeId, address, cancellationToken).ConfigureAwait(false);
             return true;
         }
         catch (NodeRemovedException)
@@ -61,7 +61,7 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
             MembershipChange.Remove => ["REMOVE", id],
             _ => throw new NotSupportedException($"Nodes do not send {request.Change} to each other."),
         };
-        RespReply reply = await client.AskAsync(address, ["RAFT.NODE", .. words], cancellationToken)
+        RespReply reply = await client.CallAsync(address, ["RAFT.NODE", .. words], cancellationToken)
             .ConfigureAwait(false);
         if (request.Change == MembershipChange.Join && Has(reply, "ERR wrong number of arguments"))
         {
@@ -79,7 +79,7 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
             : Classify(reply);
     }
 
-    public Task NotifyRemovedAsync(int nodeId, string address, CancellationToken cancellationToken) => client.AskAsync(
+    public Task NotifyRemovedAsync(int nodeId, string address, CancellationToken cancellationToken) => client.CallAsync(
         address, ["RAFT.NODESHUTDOWN", nodeId.ToString(CultureInfo.InvariantCulture)], cancellationToken);
 
     private static bool Has(RespReply reply, string prefix) =>
@@ -93,6 +93,6 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
             : Has(reply, "ERR cluster name differs") ? new(MembershipStatus.Denied, text)
             : Has(reply, "ERR node id") || Has(reply, "ERR invalid") || Has(reply, "ERR address")
                 ? new(MembershipStatus.Refused, text)
-            : new(reply.IsInDoubt ? MembershipStatus.InDoubt : MembershipStatus.Retry, text);
+            : new(reply.IsOutcomeUnknown ? MembershipStatus.InDoubt : MembershipStatus.Retry, text);
     }
 }

@@ -10,7 +10,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     {
         AclUser user = client.Session.User;
         return user.Rights.IsUnrestricted ? payload
-            : OnBehalfPayload.Build(CallerRights.TextOf(user, client.Services.Host.GroupVersion), payload.Span);
+            : CallerPayload.Build(CallerCache.TextOf(user, client.Services.Host.GroupVersion), payload.Span);
     }
 
     /// <summary>A client that has logged in as a node may also do what nodes do.</summary>

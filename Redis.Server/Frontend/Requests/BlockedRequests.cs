@@ -58,7 +58,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         request.MarkBlocked(_context.Slots is null ? default : payload.ToArray());
         _streams[entry] = stream;
-        stream.Awaited = entry;
+        stream.BlockedEntry = entry;
         if (ReasonToRemove(entry) is { } reason)
             Reconciler?.Remove(entry, reason); // the client left, or was unblocked, before its entry was applied
 
@@ -72,9 +72,9 @@ internal sealed class BlockedRequests : IWaiterReplies
             return UnblockReason.Disconnected;
 
         if (!stream.IsGone)
-            return stream.RequestedUnblock.Number == stream.Taken + 1 ? stream.RequestedUnblock.Reason : null;
+            return stream.RequestedUnblock.Number == stream.LastAnswered + 1 ? stream.RequestedUnblock.Reason : null;
 
-        stream.HasLeftWaiting = true;
+        stream.HasLeftWhileBlocked = true;
         return UnblockReason.Disconnected;
     }
 
@@ -84,13 +84,13 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </summary>
     public bool Unblock(RequestStream stream, UnblockReason reason)
     {
-        if ((reason == UnblockReason.Disconnected ? stream.Awaited : stream.Unblockable) is not { } entry)
+        if ((reason == UnblockReason.Disconnected ? stream.BlockedEntry : stream.UnblockableEntry) is not { } entry)
             return false;
 
         if (reason == UnblockReason.Disconnected)
-            stream.HasLeftWaiting = true;
+            stream.HasLeftWhileBlocked = true;
         else
-            stream.RequestedUnblock = (stream.Added, reason);
+            stream.RequestedUnblock = (stream.LastPublished, reason);
 
         Reconciler?.Remove(entry, reason);
         return true;
@@ -101,7 +101,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         if (_streams.TryGetValue(waiter, out RequestStream? stream))
         {
-            stream.HasLeftWaiting |= stream.IsGone;
+            stream.HasLeftWhileBlocked |= stream.IsGone;
             Begin(waiter).Error(Errors.NotCommitted);
             End(waiter);
         }
@@ -121,27 +121,27 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         if (_streams.Remove(waiter, out RequestStream? stream))
         {
-            stream.Awaited = null;
+            stream.BlockedEntry = null;
             Answer(stream, stream.Head!);
-            _context.Invalidations.TellOfOwnChanges();
+            _context.Invalidations.FlushOwnChanges();
         }
 
-        GoOnWaiting();
+        OnStillBlocked();
     }
 
-    public void GoOnWaiting()
+    public void OnStillBlocked()
     {
         _served = null;
         _context.Invalidations.Served = null;
     }
 
-    public void Refused(BlockedClient waiter)
+    public void OnRefused(BlockedClient waiter)
     {
         if (_streams.TryGetValue(waiter.Id, out RequestStream? stream))
             _rights.LogDenial(stream, waiter);
     }
 
-    public void Interrupted(BlockedClient waiter)
+    public void OnInterrupted(BlockedClient waiter)
     {
         if (!_streams.TryGetValue(waiter.Id, out RequestStream? stream))
             return;
@@ -149,7 +149,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (ReasonToRemove(waiter.Id) is not { } reason)
         {
             _streams.Remove(waiter.Id);
-            stream.Awaited = null;
+            stream.BlockedEntry = null;
             Resume(stream, stream.Head!, waiter);
             return;
         }
@@ -162,7 +162,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         End(waiter.Id);
     }
 
-    public void StateReplaced()
+    public void OnStateReplaced()
     {
         BlockedClients waiters = _context.Databases.Blocked;
         foreach (EntryPosition waiter in _streams.Keys.Where(waiter => waiters.Find(waiter) is null).ToArray())
@@ -172,7 +172,7 @@ internal sealed class BlockedRequests : IWaiterReplies
             Reconciler?.ReconcileSoon();
     }
 
-    public void Suspended() => Reconciler?.ReconcileSoon();
+    public void OnSuspended() => Reconciler?.ReconcileSoon();
 
     private void Answer(RequestStream stream, ClientRequest request)
     {
@@ -194,7 +194,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         byte[] payload = [.. stream.UserHeader ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         stream.ForgetEntry(request.Number);
-        _host.Consensus.CatchUpWithNextLeader(isCaughtUp =>
+        _host.Consensus.ReadBarrierAcrossElections(isCaughtUp =>
         {
             if (isCaughtUp && !stream.IsGone)
             {
@@ -202,7 +202,7 @@ internal sealed class BlockedRequests : IWaiterReplies
                 return;
             }
 
-            stream.HasLeftWaiting |= stream.IsGone;
+            stream.HasLeftWhileBlocked |= stream.IsGone;
             request.Resolve(stream.IsGone ? stream.NullReply : Admission.NoLeader);
             _responder.Advance(stream, isInline: false);
         });

@@ -16,7 +16,7 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? OfUs
 internal sealed class Gate(ClientServices services, ClientConnection client, RequestPipeline pipeline)
 {
     /// <summary>RedisRaft's prefix for a command that goes through Raft. All do here, so it is dropped.</summary>
-    public const string Explicit = "raft";
+    public const string RaftPrefix = "raft";
 
     public static readonly byte[] OutOfMemory =
         "-OOM command not allowed when used memory > 'maxmemory'.\r\n"u8.ToArray();
@@ -40,12 +40,12 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
     public static bool NeedsAuth(ClientConnection client, Command command) =>
-        !client.Session.IsAuthenticated && !command.Has(CommandFlags.NoAuth) && !client.Services.Users.LetsAnyoneIn;
+        !client.Session.IsAuthenticated && !command.Has(CommandFlags.NoAuth) && !client.Services.Users.AllowsAnonymous;
 
     /// <summary>The position of the command after any number of RAFT prefixes.</summary>
-    public static int SkipExplicit(ClientConnection client, CommandArgs args, int first)
+    public static int SkipRaftPrefixes(ClientConnection client, CommandArgs args, int first)
     {
-        while (first + 1 < args.Count && client.Commands.Find(args[first]) is { Name: Explicit })
+        while (first + 1 < args.Count && client.Commands.Find(args[first]) is { Name: RaftPrefix })
             first++;
 
         return first;
@@ -103,9 +103,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private AclRights? PlainRights()
     {
         AclRights rights = client.Session.User.Rights;
-        bool isOrdinary = (client.Session.IsAuthenticated || services.Users.LetsAnyoneIn) && !client.HasLostUser
-            && !client.Transaction.IsOpen && !client.Local.Listens && !services.IsOutOfMemory
-            && !services.Context.Replacement.IsReadOnly && services.Scripts.Watch.BusyError is null
+        bool isOrdinary = (client.Session.IsAuthenticated || services.Users.AllowsAnonymous) && !client.HasLostUser
+            && !client.Transaction.IsOpen && !client.Local.ReceivesPushes && !services.IsOutOfMemory
+            && !services.Context.Replacement.IsReadOnly && services.Scripts.Monitor.BusyError is null
             && !services.Commands.HasRenamed && services.Options.Raft.IgnoredCommands.Count == 0;
         return isOrdinary ? rights : null;
     }
@@ -122,7 +122,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     {
         if (CrossProtocolScripting.Is(args))
         {
-            services.CrossProtocol.Note(client.Session.Address);
+            services.CrossProtocol.LogWarning(client.Session.Address);
             client.Abandon();
             return;
         }
@@ -138,7 +138,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         client.Session.LastCommand = command.FullName;
         bool needsAuth = NeedsAuth(client, command);
         AclDenial denial = needsAuth ? default : _access.Check(command, args);
-        bool needsCurrentState = (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.SharesUsers)
+        bool needsCurrentState = (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.ReplicatesUsers)
             || (!needsAuth && MayLackMemory(command));
         if (needsCurrentState && Barrier.TryRequest())
             return false;
@@ -163,15 +163,15 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         {
             UnwrapOnce(args, frame);
         }
-        else if (command.Name == Explicit)
+        else if (command.Name == RaftPrefix)
         {
-            StageFrame(FrameRewriting.Of(args.From(SkipExplicit(client, args, 1))), token);
+            StageFrame(FrameRewriting.Of(args.From(SkipRaftPrefixes(client, args, 1))), token);
         }
         else if (command == ConnectionCommands.Peer)
         {
             StagePeer(args);
         }
-        else if (command is LocalCommand { AtOnce: { } answer } && client.IsIdle)
+        else if (command is LocalCommand { InlineReply: { } answer } && client.IsIdle)
         {
             client.AnswerAtOnce(answer(services));
         }
@@ -191,7 +191,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
         needsAuth || isDenied
             ? command != ConnectionCommands.Peer
-                && (isDenied || services.Users.Shared.TryFind(UserDirectory.DefaultName, out _))
+                && (isDenied || services.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
     /// <summary>Whether this node's memory would refuse the request, now or by the flag in its entry.</summary>
@@ -209,7 +209,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private byte[]? RefusalOf(Command command, bool hasToken)
     {
         if (client.Transaction.IsOpen
-            && (command.Has(CommandFlags.NoMulti) || command is LocalCommand { IsBarredFromMulti: true }))
+            && (command.Has(CommandFlags.NoMulti) || command is LocalCommand { IsForbiddenInMulti: true }))
         {
             return NotInTransaction;
         }
@@ -218,7 +218,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             return Encoding.ASCII.GetBytes($"-{refusal}\r\n");
 
         if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRemote && !hasToken)
-            return MemoryRefusal.Of(services.Databases);
+            return OutOfMemoryReply.Of(services.Databases);
 
         if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasToken && IsReadOnlyStateCurrent)
             return ReadOnly;
@@ -232,7 +232,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         if (client.Local.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
-        return command.Has(CommandFlags.AllowBusy) ? null : services.Scripts.Watch.BusyError;
+        return command.Has(CommandFlags.AllowBusy) ? null : services.Scripts.Monitor.BusyError;
     }
 
     /// <summary>
@@ -240,16 +240,16 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// log cannot refuse a transaction as a whole, so for those it is enough to have caught up since the start.
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
-        client.Transaction.IsOpen ? !services.Host.Pause.IsCatchingUp : services.Host.Consensus.IsCurrent;
+        client.Transaction.IsOpen ? !services.Host.Pause.IsCatchingUp : services.Host.Consensus.IsUpToDateLeader;
 
     private bool MayAddData(Command command) =>
-        command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.TakesMemory);
+        command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
 
     private bool ChangesKeys(Command command) =>
         TransactionControl.IsExec(command) ? client.Transaction.ChangesKeys : command.ChangesKeys;
 
     private bool AccessesData(Command command) =>
-        TransactionControl.IsExec(command) ? client.Transaction.IsAboutData : command.IsAboutData;
+        TransactionControl.IsExec(command) ? client.Transaction.AccessesData : command.AccessesData;
 
     /// <summary>
     /// RAFT.ONCE token command: checked and classified as the command inside, but logged with its token. A local
@@ -258,13 +258,13 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private void UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Command once = OnceCommand.Row;
-        int first = SkipExplicit(client, args, OnceCommand.HeadWords);
-        Command? inside = OnceCommand.Carries(once, args) ? client.Commands.Named(args.From(first)) : null;
+        int first = SkipRaftPrefixes(client, args, OnceCommand.HeadWords);
+        Command? inside = OnceCommand.WrapsCommand(once, args) ? client.Commands.Lookup(args.From(first)) : null;
         if (OnceRules.Refusal(client, args, inside) is { } refusal)
         {
             Refuse(client, once, refusal);
         }
-        else if (!OnceCommand.Carries(once, args))
+        else if (!OnceCommand.WrapsCommand(once, args))
         {
             client.Transaction.Token = args[1].ToArray();
             _classifier.Stage(once, args, frame, token: default);
@@ -281,7 +281,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         }
         else
         {
-            frame = OnceRules.InLog(client, args, inside, frame);
+            frame = OnceRules.ToPayload(client, args, inside, frame);
             Stage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
         }
     }
@@ -291,12 +291,12 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
-        Stage(client.Commands.Named(args), args, frame, token);
+        Stage(client.Commands.Lookup(args), args, frame, token);
     }
 
     private void StagePeer(CommandArgs args)
     {
-        if (PeerIntroduction.TryAccept(args, client, out PeerIntroduction? introduction, out string refusal))
+        if (InboundPeerHandshake.TryAccept(args, client, out InboundPeerHandshake? introduction, out string refusal))
         {
             pipeline.Stage(RequestKind.Reply, null, Encoding.ASCII.GetBytes($"+OK {introduction.Version}\r\n"));
             client.BecomePeer(introduction);
@@ -306,14 +306,14 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             if (services.Host.Consensus.IsStarted)
             {
                 // other refusals are temporary
-                services.Refusals.Note(client.Session.Address, refusal, node: AclText.Of(args[5]));
+                services.Refusals.LogHandshake(client.Session.Address, refusal, node: AclText.Of(args[5]));
             }
 
             client.StageClose(Encoding.Latin1.GetBytes($"-ERR {refusal}\r\n"));
         }
     }
 
-    private void LogRefusedPeer(bool needsAuth) => services.Refusals.Note(client.Session.Address, needsAuth
+    private void LogRefusedPeer(bool needsAuth) => services.Refusals.LogHandshake(client.Session.Address, needsAuth
         ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
         : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
 }

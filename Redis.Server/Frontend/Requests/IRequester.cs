@@ -4,7 +4,7 @@ namespace Redis.Server.Frontend;
 /// The client of a <see cref="RequestStream"/>: a connection to this node, or a session that another node relays.
 /// Called on the apply thread.
 /// </summary>
-internal interface IRequester : IDenialWitness
+internal interface IRequester : IDenialObserver
 {
     /// <summary>host:port, or the Unix socket's path with :0.</summary>
     string Address { get; }
@@ -43,8 +43,8 @@ internal interface IRequester : IDenialWitness
     void Respond(RespWriter reply);
 
     /// <summary>The connection to the shard group that had its requests was lost.</summary>
-    void LoseLeader();
+    void OnGroupUnreachable();
 
     /// <summary>Called after each request has left the stream.</summary>
-    void Answered();
+    void OnAnswered();
 }

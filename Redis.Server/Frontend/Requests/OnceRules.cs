@@ -21,11 +21,11 @@ internal static class OnceRules
     /// <param name="inside">The wrapped command; null if there is none, or it is unknown.</param>
     public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? inside)
     {
-        if (args[1].Length is 0 or > OnceAnswers.MostTokenBytes)
+        if (args[1].Length is 0 or > StoredReplies.MaxTokenBytes)
             return TokenLength;
 
         TransactionQueue queue = client.Transaction;
-        if (!OnceCommand.Carries(OnceCommand.Row, args))
+        if (!OnceCommand.WrapsCommand(OnceCommand.Row, args))
         {
             return !queue.IsOpen ? NoCommand
                 : queue.HasToken ? NotOfQueued
@@ -56,11 +56,11 @@ internal static class OnceRules
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
 
     /// <summary>The payload of a request with a token.</summary>
-    public static ReadOnlyMemory<byte> InLog(ClientConnection client, CommandArgs args, Command inside,
+    public static ReadOnlyMemory<byte> ToPayload(ClientConnection client, CommandArgs args, Command inside,
         ReadOnlyMemory<byte> frame)
     {
         if (client.Services.Commands.HasRenamed)
-            frame = OnceCommand.Build(args[1], inside, OnceCommand.Proper(OnceCommand.Row, args));
+            frame = OnceCommand.Build(args[1], inside, OnceCommand.Unwrap(OnceCommand.Row, args));
 
         return WithProtocol(client, frame);
     }

@@ -11,12 +11,12 @@ internal static class PauseRules
     /// </summary>
     public static bool Holds(ClientConnection client, CommandArgs args)
     {
-        args = args.From(Gate.SkipExplicit(client, args, 0));
-        Command? command = client.Commands.Named(args);
+        args = args.From(Gate.SkipRaftPrefixes(client, args, 0));
+        Command? command = client.Commands.Lookup(args);
 
         // A peer's handshake must not wait for a leader, because there may never be one without it.
         if (command is null || !command.Accepts(args.Count) || command == ConnectionCommands.Peer
-            || command is LocalCommand { AtOnce: not null } || Gate.NeedsAuth(client, command))
+            || command is LocalCommand { InlineReply: not null } || Gate.NeedsAuth(client, command))
         {
             return false;
         }
@@ -30,7 +30,7 @@ internal static class PauseRules
             PauseKind.All => true,
             PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.WaitsInPause,
             PauseKind.Write =>
-                command.MayWrite && !(command is ScriptCommand script && script.WritesNothing(services.Scripts, args)),
+                command.MayWrite && !(command is ScriptCommand script && script.IsDeclaredReadOnly(services.Scripts, args)),
             _ => false,
         };
     }
@@ -41,9 +41,9 @@ internal static class PauseRules
             return false;
 
         if (client.Transaction.IsOpen)
-            return TransactionControl.IsExec(command) && (client.Transaction.IsAboutData || args.Count > 1);
+            return TransactionControl.IsExec(command) && (client.Transaction.AccessesData || args.Count > 1);
 
-        return command is LocalCommand ? !client.Services.Host.AnswersClients && WaitCommands.Rows.Contains(command)
-            : command.EntersLog || !client.Requests.TakesFollowerReads;
+        return command is LocalCommand ? !client.Services.Host.ForwardsRequests && WaitCommands.Rows.Contains(command)
+            : command.EntersLog || !client.Requests.AllowsFollowerReads;
     }
 }

@@ -49,8 +49,8 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryRepeat(stream, read, entry: null))
             return false;
 
-        _context.Reply.LongestNow = isInline ? Responder.MaxInlineReply : int.MaxValue;
-        _context.IgnoresFindings = !_leads;
+        _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
+        _context.SkipsWriteBack = !_leads;
         if (IsAborted(read, loop.ClusterTime))
         {
             responder.EndReply(stream, read);
@@ -71,8 +71,8 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             return true;
         }
 
-        return _context.Reply.IsPutOff ? HandOver(stream)
-            : !TryRepeat(stream, read, _context.HasFindings ? read.Payload.ToArray() : null);
+        return _context.Reply.IsDeferred ? HandOver(stream)
+            : !TryRepeat(stream, read, _context.NeedsWriteBack ? read.Payload.ToArray() : null);
     }
 
     /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
@@ -97,7 +97,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
     private void BeginRun(RequestStream stream, long first)
     {
-        long limit = Math.Min(stream.Added, first + Prefetch.MostKeys - 1);
+        long limit = Math.Min(stream.LastPublished, first + Prefetch.MaxKeys - 1);
         long last = first;
         while (last < limit && stream[last + 1].Kind == RequestKind.Read)
             last++;
@@ -145,10 +145,10 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     /// </summary>
     private bool TryPromote(RequestStream stream, ClientRequest read)
     {
-        if (stream.HasLaterWrite() || _context.Version < GroupVersion.Names)
+        if (stream.HasLaterWrite() || _context.Version < GroupVersion.ProposalIds)
             return false;
 
-        if (!host.AnswersClients && host.Consensus.RefusalUnlessLeader() is { } refusal)
+        if (!host.ForwardsRequests && host.Consensus.RefusalUnlessLeader() is { } refusal)
         {
             read.Resolve(refusal);
             return true;
@@ -168,7 +168,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         (RequestStream, long) waiter = (stream, read.Number);
         bool waits = true;
         if (entry is not null)
-            waits = host.Consensus.ProposePayload(entry, _ => Wake([waiter]));
+            waits = host.Consensus.ProposeAsLeader(entry, _ => Wake([waiter]));
         else if (_isTickInFlight)
             _forNextTick.Add(waiter);
         else
@@ -181,7 +181,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     }
 
     private bool TryTick((RequestStream, long)[] reads) =>
-        _isTickInFlight = host.Consensus.ProposeAnywhere(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
+        _isTickInFlight = host.Consensus.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
 
     private void OnTickEnded((RequestStream, long)[] reads, ProposalFate fate)
     {

@@ -16,7 +16,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     /// </summary>
     public static bool IsPlain(Command command) => command.GetType() == typeof(Command) && command.Handler is not null
         && (command.Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
-        && (command.Traits & (CommandTraits.Watches | CommandTraits.AsksForRights)) == 0
+        && (command.Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights)) == 0
         && !command.IsForAllGroups && command != OnceCommand.Row;
 
     /// <summary>Whether a request can only be a read, and so may follow an FCALL that may turn out to write.</summary>
@@ -36,10 +36,10 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
 
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
-        bool setsUser = command == AclCommands.SetUser && services.SharesUsers && !services.UserEntries.IsInVain(args);
-        bool changesUsers = setsUser || (command == AclCommands.DelUser && services.SharesUsers);
+        bool setsUser = command == AclCommands.SetUser && services.ReplicatesUsers && !services.UserEntries.HasInvalidRule(args);
+        bool changesUsers = setsUser || (command == AclCommands.DelUser && services.ReplicatesUsers);
         if (changesUsers && services.HasPeers
-            && services.UserEntries.CutsNodesOff(args, services.Options) is { } reason)
+            && services.UserEntries.CheckPeerLockout(args, services.Options) is { } reason)
         {
             Gate.Refuse(client, command, AclText.Bytes($"-{reason}\r\n"));
             return;
@@ -73,7 +73,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             return;
         }
 
-        frame = command.AsksForRights ? AccessCheck.OnBehalf(client, frame) : frame;
+        frame = command.NeedsCallerRights ? AccessCheck.OnBehalf(client, frame) : frame;
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(services, command, frame) : frame);
         if (changesUsers)
             pipeline.DrainAfterThis();
@@ -81,7 +81,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
 
     private void Classify(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
-        if (command is LocalCommand local && local.Ahead?.Invoke(client, args) is { } refusal)
+        if (command is LocalCommand local && local.OnArrival?.Invoke(client, args) is { } refusal)
         {
             Gate.Refuse(client, command, refusal);
         }
@@ -96,7 +96,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             bool isRead = script.IsRead(services.Scripts, args);
             frame = LimitsPayload.Wrap(services.ScriptLimits, frame);
             pipeline.Stage(isRead ? RequestKind.Read : RequestKind.Write, command, frame);
-            if (isRead && script.IsReadByState)
+            if (isRead && script.IsReadStateDependent)
                 pipeline.HoldBackWrites();
         }
         else if (command.MayWait(args))
@@ -114,15 +114,15 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
-        if (services.HasQueuedTooMuch(command, queue.HasToken))
+        if (services.ExceedsQueueMemory(command, queue.HasToken))
         {
-            Gate.Refuse(client, command, MemoryRefusal.Of(services.Databases));
+            Gate.Refuse(client, command, OutOfMemoryReply.Of(services.Databases));
             return;
         }
 
         if (frame.Length + queue.Bytes > services.Options.ClientQueryBufferLimit)
         {
-            client.EndForInput();
+            client.CloseForQueryBufferLimit();
             return;
         }
 

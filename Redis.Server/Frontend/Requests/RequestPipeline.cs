@@ -48,7 +48,7 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>The minimum length of the incomplete request in the input.</summary>
-    public int NeededBytes => _parser.Needed;
+    public int NeededBytes => _parser.MinRequestLength;
 
     /// <summary>Whether the next request waits for the end of CLIENT PAUSE, or for a leader. Any thread.</summary>
     public bool IsPaused => _isPaused;
@@ -60,7 +60,7 @@ internal sealed class RequestPipeline
     public bool IsCrossing => _requests.Watches is not null && _route is { IsCrossing: true };
 
     /// <summary>Whether no request is staged or in flight.</summary>
-    public bool IsEmpty => _requests.LastStaged == _requests.Taken;
+    public bool IsEmpty => _requests.LastStaged == _requests.LastAnswered;
 
     /// <summary>Whether <see cref="WaitAsync"/> has to be called before the next batch.</summary>
     public bool MustWait => MustDrain || _gate.Barrier.IsRequested || _isPaused;
@@ -75,7 +75,7 @@ internal sealed class RequestPipeline
         if (_requests.StagedCount == 0)
             return needsInput;
 
-        if (_services.ReplyTimes.IsDue)
+        if (_services.ReplyLatency.IsDue)
             BeginTiming(_requests[_requests.LastStaged]);
 
         ClientSession session = _client.Session;
@@ -139,8 +139,8 @@ internal sealed class RequestPipeline
             _mustDrain = false;
             _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
             _bytesAnswered = _bytesParsed;
-            _window.OnDrained(_requests.Taken, _requests.TimeTaken, _socket.Output.BytesAppended);
-            if (_requests.HasLeftWaiting)
+            _window.OnDrained(_requests.LastAnswered, _requests.RunningNanoseconds, _socket.Output.BytesAppended);
+            if (_requests.HasLeftWhileBlocked)
                 _socket.Clear();
         }
 
@@ -170,17 +170,17 @@ internal sealed class RequestPipeline
     /// <summary>Called on the apply thread after each reply.</summary>
     public void OnAnswered()
     {
-        if (Volatile.Read(ref _timedRequest) is > 0 and long timed && _requests.Taken >= timed)
+        if (Volatile.Read(ref _timedRequest) is > 0 and long timed && _requests.LastAnswered >= timed)
         {
-            _services.ReplyTimes.End(_timedSince);
+            _services.ReplyLatency.End(_timedSince);
             Volatile.Write(ref _timedRequest, 0);
         }
 
         if (_requests.InFlight > 0)
             return;
 
-        if (_client.Transaction.UnderWay.Count >= 0)
-            _client.Transaction.Arrive(); // nothing is staged after an EXEC in flight
+        if (_client.Transaction.InFlight.Count >= 0)
+            _client.Transaction.OnExecAnswered(); // nothing is staged after an EXEC in flight
 
         if (_drained is not { } drained)
             return;
@@ -196,7 +196,7 @@ internal sealed class RequestPipeline
     private bool StageBatch()
     {
         IdentifyUser();
-        _parser.IsAuthenticated = _client.Session.IsAuthenticated || _services.Users.LetsAnyoneIn;
+        _parser.IsAuthenticated = _client.Session.IsAuthenticated || _services.Users.AllowsAnonymous;
         _route = _services.Host.Router?.RouteOf(_client);
         _gate.ForgetVerdict();
         bool mayHold = MayHoldRequests();
@@ -217,7 +217,7 @@ internal sealed class RequestPipeline
                 if (status == ParseStatus.Error)
                     _client.StageClose(Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
                 else if (input.Length > _services.Options.ClientQueryBufferLimit)
-                    _client.EndForInput();
+                    _client.CloseForQueryBufferLimit();
 
                 return true;
             }
@@ -228,7 +228,7 @@ internal sealed class RequestPipeline
                 // The log gets the array that an inline command stands for.
                 CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
                 ReadOnlyMemory<byte> frame = _parser.WasInline ? args.Frame.ToArray() : input[..length];
-                Command? command = _client.Commands.Named(args);
+                Command? command = _client.Commands.Lookup(args);
                 if (mayHold || !_gate.TryStagePlain(command, args, frame))
                 {
                     if (!TryStage(command, args, frame, _bytesParsed + length))
@@ -239,7 +239,7 @@ internal sealed class RequestPipeline
                 }
             }
 
-            _socket.Take(length);
+            _socket.Consume(length);
             _bytesParsed += length;
             if (endsBatch)
                 return false;
@@ -248,7 +248,7 @@ internal sealed class RequestPipeline
         return false;
     }
 
-    private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.Taken || IsAnyPauseOn;
+    private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.LastAnswered || IsAnyPauseOn;
 
     private bool IsAnyPauseOn => _services.Pause.Kind != PauseKind.None || _services.Host.Pause.IsOn;
 
@@ -267,7 +267,7 @@ internal sealed class RequestPipeline
             return false;
         }
 
-        if (_writesWaitFor > _requests.Taken && !RequestClassifier.IsRead(_client, command, args))
+        if (_writesWaitFor > _requests.LastAnswered && !RequestClassifier.IsRead(_client, command, args))
         {
             _mustDrain = true;
             return false;
@@ -289,7 +289,7 @@ internal sealed class RequestPipeline
         ClientSession session = _client.Session;
         _requests.UserHeader = session.Node is not null ? null
             : _userHeaders.Of(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
-        if (_services.Users.Shared.LocksOut(session.AdmittedAt))
+        if (_services.Users.Replicated.LocksOut(session.AdmittedAt))
             (session.IsAuthenticated, session.AdmittedAt) = (false, 0);
     }
 
@@ -299,22 +299,22 @@ internal sealed class RequestPipeline
         if (last.Kind is RequestKind.Read or RequestKind.Write && !last.MayBlock
             && Volatile.Read(ref _timedRequest) == 0)
         {
-            _timedSince = _services.ReplyTimes.Begin();
+            _timedSince = _services.ReplyLatency.Begin();
             Volatile.Write(ref _timedRequest, last.Number);
         }
     }
 
     private async ValueTask WaitForEndOfPauseAsync()
     {
-        _services.Pause.Count(1);
+        _services.Pause.AddPausedClients(1);
         try
         {
-            await ReceiveUntilAsync(_services.Pause.EndAsync()).ConfigureAwait(false);
+            await ReceiveUntilAsync(_services.Pause.WaitForEndAsync()).ConfigureAwait(false);
             await ReceiveUntilAsync(_services.Host.Pause.EndAsync()).ConfigureAwait(false);
         }
         finally
         {
-            _services.Pause.Count(-1);
+            _services.Pause.AddPausedClients(-1);
             _isPaused = false;
             _hasLeftWhileHeld = _requests.IsGone;
         }
@@ -327,7 +327,7 @@ internal sealed class RequestPipeline
         while (!ended.IsCompleted)
         {
             bool isBlocked = _requests.Newest is { MayBlock: true };
-            if (!await _socket.ReceiveBesideAsync(ended, _parser.Needed, isBlocked).ConfigureAwait(false))
+            if (!await _socket.ReadAheadUntilAsync(ended, _parser.MinRequestLength, isBlocked).ConfigureAwait(false))
                 _client.OnInputEnded();
         }
 

@@ -21,7 +21,7 @@ internal enum ReplyMode : byte
 /// <remarks>
 /// The requests are a ring of reusable slots with one producer and one consumer, so neither needs a lock. The network
 /// thread stages a batch and publishes each request as it submits it. The apply thread answers them from the head.
-/// At all times <see cref="Taken"/> &lt;= <see cref="Added"/> &lt;= <see cref="LastStaged"/>.
+/// At all times <see cref="LastAnswered"/> &lt;= <see cref="LastPublished"/> &lt;= <see cref="LastStaged"/>.
 /// </remarks>
 internal sealed class RequestStream(IRequester client, SendQueue output) : EngineClient, IClientIdentity
 {
@@ -57,7 +57,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     public override ISubscriber? Subscriber => client.Subscriber;
 
-    public override IDenialWitness DenialWitness => client;
+    public override IDenialObserver DenialWitness => client;
 
     // Set by the network thread before it stages or submits the requests that they apply to.
 
@@ -74,7 +74,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public byte[]? LoginRefusal { get; set; }
 
     /// <summary>The local commands of the EXEC in flight; null if it has none.</summary>
-    public LocalParts? LocalParts { get; set; }
+    public TransactionLocalCommands? LocalParts { get; set; }
 
     /// <summary>
     /// Whether the client is a node that retries what this one refuses temporarily. Later requests are then refused
@@ -96,7 +96,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public ReplyMode ReplyMode { get; set; }
 
     /// <summary>READONLY: a follower answers reads even with raft.follower-proxy no.</summary>
-    public bool TakesFollowerReads { get; set; }
+    public bool AllowsFollowerReads { get; set; }
 
     /// <summary>The reads up to this request number have a confirmed read index.</summary>
     public long ConfirmedThrough { get; set; }
@@ -108,7 +108,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public bool IsFlushPending { get; set; }
 
     /// <summary>The total running time of the client's commands, in nanoseconds.</summary>
-    public long TimeTaken { get; private set; }
+    public long RunningNanoseconds { get; private set; }
 
     // Any thread.
 
@@ -116,7 +116,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public bool IsMuted { get; set; }
 
     /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
-    public bool HasEnded
+    public bool HasInputEnded
     {
         get => _hasEnded;
         set => _hasEnded = value;
@@ -125,36 +125,36 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>
     /// Whether the client left during a blocking command. The requests pipelined after it are discarded.
     /// </summary>
-    public bool HasLeftWaiting
+    public bool HasLeftWhileBlocked
     {
         get => _hasLeftWaiting;
         set => _hasLeftWaiting = value;
     }
 
     /// <summary>Whether the next request is held back until the client has read its replies.</summary>
-    public bool IsUnread { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+    public bool IsBackedUp { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Ends a WAIT early; null if there is none.</summary>
     public TaskCompletionSource<UnblockReason>? Wait { get; set; }
 
     /// <summary>The entry of the request that is <see cref="RequestState.Blocked"/>; null if there is none.</summary>
-    public EntryPosition? Awaited
+    public EntryPosition? BlockedEntry
     {
         get => _awaited?.Value;
         set => _awaited = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
     }
 
     /// <summary>The entry for CLIENT UNBLOCK: of a command that is blocked, or may block once it is applied.</summary>
-    public EntryPosition? Unblockable
+    public EntryPosition? UnblockableEntry
     {
         get
         {
             lock (_lock)
-                return Awaited ?? (_lastEntry.Number == Added && InFlight > 0 ? _lastEntry.Position : null);
+                return BlockedEntry ?? (_lastEntry.Number == LastPublished && InFlight > 0 ? _lastEntry.Position : null);
         }
     }
 
-    public bool IsGone => HasEnded || IsMuted;
+    public bool IsGone => HasInputEnded || IsMuted;
 
     /// <summary>Whether the reply to the request at the head is dropped.</summary>
     public bool WantsNoReply => IsMuted || ReplyMode >= ReplyMode.Skip;
@@ -166,22 +166,22 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public long LastStaged => _lastStaged;
 
     /// <summary>The number of the last published request.</summary>
-    public long Added => Volatile.Read(ref _added);
+    public long LastPublished => Volatile.Read(ref _added);
 
     /// <summary>The number of the last answered request.</summary>
-    public long Taken => Volatile.Read(ref _taken);
+    public long LastAnswered => Volatile.Read(ref _taken);
 
     /// <summary>Requests that are published and not answered.</summary>
-    public int InFlight => (int)(Added - Taken);
+    public int InFlight => (int)(LastPublished - LastAnswered);
 
     /// <summary>Requests that are staged and not published. Network thread only.</summary>
     public int StagedCount => (int)(_lastStaged - _added);
 
     /// <summary>The next request to be answered. Apply thread only.</summary>
-    public ClientRequest? Head => _taken < Added ? this[_taken + 1] : null;
+    public ClientRequest? Head => _taken < LastPublished ? this[_taken + 1] : null;
 
     /// <summary>The last request in flight. Off the apply thread, its slot may be freed at any moment.</summary>
-    public ClientRequest? Newest => Find(Added);
+    public ClientRequest? Newest => Find(LastPublished);
 
     /// <summary>The slot of a request that is staged or in flight.</summary>
     public ClientRequest this[long number]
@@ -194,7 +194,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     }
 
     /// <summary>The request in flight with this number; null if it has been answered.</summary>
-    public ClientRequest? Find(long number) => number > Taken && number <= Added ? this[number] : null;
+    public ClientRequest? Find(long number) => number > LastAnswered && number <= LastPublished ? this[number] : null;
 
     /// <summary>Adds a request to the next batch. Network thread only.</summary>
     /// <param name="kind">How it is answered.</param>
@@ -216,7 +216,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         }
 
         ClientRequest?[] ring = _ring;
-        long used = _lastStaged - Taken;
+        long used = _lastStaged - LastAnswered;
         _peak = Math.Max(_peak, used);
         if (used > ring.Length)
             ring = Grow(ring);
@@ -245,11 +245,11 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         Volatile.Write(ref _taken, _taken + 1);
 
         // The caller next looks whether the network thread waits for the last reply (RequestPipeline.DrainAsync).
-        if (_taken == Added)
+        if (_taken == LastPublished)
             Interlocked.MemoryBarrier();
     }
 
-    /// <summary>Records the entry of a write that may block, for <see cref="Unblockable"/>. Any thread.</summary>
+    /// <summary>Records the entry of a write that may block, for <see cref="UnblockableEntry"/>. Any thread.</summary>
     public void SetEntry(long number, EntryPosition entry)
     {
         lock (_lock)
@@ -292,7 +292,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>Whether a write is in flight after the request at the head. Apply thread only.</summary>
     public bool HasLaterWrite()
     {
-        for (long number = _taken + 2; number <= Added; number++)
+        for (long number = _taken + 2; number <= LastPublished; number++)
         {
             if (this[number].State == RequestState.Proposed)
                 return true;
@@ -306,14 +306,14 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     {
         lock (_lock)
         {
-            if (_ring.Length > KeptCapacity && _peak <= _ring.Length / 8 && _lastStaged == Taken)
+            if (_ring.Length > KeptCapacity && _peak <= _ring.Length / 8 && _lastStaged == LastAnswered)
                 _ring = new ClientRequest?[InitialCapacity];
 
             _peak = 0;
         }
     }
 
-    public void Took(long nanoseconds) => TimeTaken += nanoseconds;
+    public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
 
     public override byte[]? UnloggedRequestAt(int position) => LocalParts?.At(position);
 
@@ -322,7 +322,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     private void FailReads(long through, bool includesConfirmed)
     {
-        for (long number = _taken + 1; number <= Math.Min(through, Added); number++)
+        for (long number = _taken + 1; number <= Math.Min(through, LastPublished); number++)
         {
             ClientRequest request = this[number];
             bool isUnconfirmed = request.State == RequestState.Confirming && number > ConfirmedThrough;

@@ -37,7 +37,7 @@ internal sealed class Responder
         _reply = _context.Reply;
         _reply.ErrorWritten = meter.Statistics.CountError;
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
-        _reply.IsExpendable = true;
+        _reply.CanBeDropped = true;
         _pushesAfterReply = CreateWriter(isExpendable: false);
         _reads = new ReadRunner(loop, runner, meter, this, host);
     }
@@ -52,7 +52,7 @@ internal sealed class Responder
 
     /// <summary>A writer for output that is produced while the engine's own writer holds another reply.</summary>
     public RespWriter CreateWriter(bool isExpendable) =>
-        new() { IsInBlocks = true, IsExpendable = isExpendable, ErrorWritten = _reply.ErrorWritten };
+        new() { UsesBlocks = true, CanBeDropped = isExpendable, ErrorWritten = _reply.ErrorWritten };
 
     /// <summary>Answers a client's requests until one has to wait.</summary>
     /// <param name="stream">The client.</param>
@@ -111,7 +111,7 @@ internal sealed class Responder
         EndRequest(); // the previous request may be waiting without a reply
         Running = stream;
         _reply.Clear();
-        _reply.LongestNow = int.MaxValue;
+        _reply.DeferralThreshold = int.MaxValue;
         _reply.IsMuted = stream is null || stream.WantsNoReply;
         _reply.Version = stream?.ProtocolVersion ?? _reply.Version;
     }
@@ -120,15 +120,15 @@ internal sealed class Responder
     public void EndReply(RequestStream stream, ClientRequest request)
     {
         Finish(stream, request, _reply);
-        if (_invalidations.HasUntold)
-            _invalidations.TellOfOwnChanges();
+        if (_invalidations.HasPending)
+            _invalidations.FlushOwnChanges();
     }
 
     /// <summary>Queues the reply to the request at the head of a stream, and frees its slot.</summary>
     public void Finish(RequestStream stream, ClientRequest request, RespWriter reply)
     {
-        if (reply.IsCutOff)
-            stream.Client.CutOff(reply.LacksMemory);
+        if (reply.IsDropped)
+            stream.Client.CutOff(reply.IsOutOfMemory);
         else if (reply.Length > 0)
             stream.Client.Respond(reply);
 
@@ -140,7 +140,7 @@ internal sealed class Responder
         if (stream == Running)
             EndRequest();
 
-        stream.Client.Answered();
+        stream.Client.OnAnswered();
     }
 
     /// <summary>
@@ -156,7 +156,7 @@ internal sealed class Responder
     /// </summary>
     /// <remarks>
     /// A lagging node tells later connections from earlier ones by its estimate of the leader's clock
-    /// (<see cref="SharedUsers.LocksOut"/>), which is rounded down twice. Without the delay, a connection that is
+    /// (<see cref="ReplicatedUsers.LocksOut"/>), which is rounded down twice. Without the delay, a connection that is
     /// opened right after the reply could pass for an earlier one, and need no password.
     /// </remarks>
     public bool TryDelayNewPassword(RequestStream stream, ClientRequest write, long entryTime)
@@ -189,9 +189,9 @@ internal sealed class Responder
     public void EndBatch()
     {
         EndRequest();
-        if (_invalidations.HasUntold)
+        if (_invalidations.HasPending)
         {
-            _invalidations.TellOfOwnChanges();
+            _invalidations.FlushOwnChanges();
             _invalidations.Broadcast();
         }
 
@@ -275,12 +275,12 @@ internal sealed class Responder
     /// </summary>
     private bool IsBackedUp(RequestStream stream)
     {
-        if (stream.Output.Waiting <= MaxUnsentBytes || stream.Output.IsClosed)
+        if (stream.Output.QueuedBytes <= MaxUnsentBytes || stream.Output.IsClosed)
             return false;
 
-        if (!stream.IsUnread)
+        if (!stream.IsBackedUp)
         {
-            stream.IsUnread = true;
+            stream.IsBackedUp = true;
             _ = ResumeAsync(stream);
         }
 
@@ -295,8 +295,8 @@ internal sealed class Responder
 
     private async Task ResumeAsync(RequestStream stream)
     {
-        await stream.Output.EmptiedAsync().ConfigureAwait(false);
-        stream.IsUnread = false;
+        await stream.Output.WaitUntilEmptyAsync().ConfigureAwait(false);
+        stream.IsBackedUp = false;
         _loop.Add(Work.Advance(stream));
         _loop.Signal();
     }

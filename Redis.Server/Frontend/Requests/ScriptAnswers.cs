@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend;
 /// That entry follows the script's own in the log, so it cannot wait to be applied. It is picked up when it is
 /// committed, while the apply thread waits in the middle of the script.
 /// </remarks>
-internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
+internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
 {
     private const int WaitInterval = 10;
     private const int ProposeInterval = 500;
@@ -65,24 +65,24 @@ internal sealed class ScriptAnswers(ScriptWatch watch, IRequestHost host)
                 if (proposedAt > 0 && !isLifted)
                 {
                     isLifted = true;
-                    host.LiftBound(true); // the answer may be queued after many unapplied entries
+                    host.LiftUnappliedLimit(true); // the answer may be queued after many unapplied entries
                 }
 
                 proposedAt = now;
                 // This fails on a follower. It is repeated in case this node becomes the leader.
-                host.Consensus.ProposePayload(
-                    ScriptAnswerPayload.Build(entry, number, watch.Wish, reply), static _ => { });
+                host.Consensus.ProposeAsLeader(
+                    ScriptAnswerPayload.Build(entry, number, watch.LocalVerdict, reply), static _ => { });
                 continue;
             }
 
             lock (_lock)
                 Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
 
-            watch.Serve();
+            watch.ServeOtherClients();
         }
 
         if (isLifted)
-            host.LiftBound(false);
+            host.LiftUnappliedLimit(false);
 
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;
         return answer.Value;

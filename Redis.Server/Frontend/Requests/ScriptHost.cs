@@ -22,15 +22,15 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
 
     public long Milliseconds => Platform.TickCount;
 
-    public bool Leads => host.Consensus.State.Role == Raft.Core.RaftRole.Leader;
+    public bool IsLeader => host.Consensus.State.Role == Raft.Core.RaftRole.Leader;
 
-    public ScriptVerdict AskVerdict(long entry, int number) => answers.Await(entry, number);
+    public ScriptVerdict WaitForVerdict(long entry, int number) => answers.Await(entry, number);
 
-    public byte[]? AskReply(long entry, int number, byte[] own) => answers.AwaitReply(entry, number, own);
+    public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) => answers.AwaitReply(entry, number, own);
 
-    public IReadOnlyList<byte[]> CommandWords() => runner.RunningWords();
+    public IReadOnlyList<byte[]> GetCommandArguments() => runner.RunningWords();
 
-    public void ServeOthers(bool isFirst)
+    public void ServeOtherClients(bool isFirst)
     {
         responder.Flush(); // replies from before the script
         if (isFirst)
@@ -68,7 +68,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         if (request.State is RequestState.Confirming or RequestState.Repeating)
             request.MarkReady();
 
-        bool mayRun = request.Command is { } command && (command.Has(CommandFlags.AllowBusy) || command.ActsAhead);
+        bool mayRun = request.Command is { } command && (command.Has(CommandFlags.AllowBusy) || command.RunsOnReceipt);
         switch (request.State)
         {
             case RequestState.Resolved when !request.WasRelayed:
@@ -76,7 +76,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
                 _reply.Raw(request.Reply.Span);
                 return true;
             case RequestState.Ready when !mayRun:
-                _reply.Raw(runner.Context.Scripts.Watch.BusyError);
+                _reply.Raw(runner.Context.Scripts.Monitor.BusyError);
                 return true;
             case RequestState.Ready when request.Kind == RequestKind.Read:
                 RunRead(request, stream.Watches);
@@ -105,8 +105,8 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         int database = context.Keyspace.Number;
         context.Select(envelope.Database);
         (RespWriter reply, WatchSet? watched, long leaderClock, bool metDueKey) =
-            (context.Reply, context.Watches, databases.LeaderClock, databases.MetDueKey);
-        (context.Reply, context.Watches, databases.LeaderClock, databases.MetDueKey) = (_reply, watches, 0, false);
+            (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey);
+        (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey) = (_reply, watches, 0, false);
         try
         {
             request.Command!.Handler!(context, _parser.Args(frame));
@@ -114,7 +114,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         finally
         {
             context.Select(database);
-            (context.Reply, context.Watches, databases.LeaderClock, databases.MetDueKey) =
+            (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey) =
                 (reply, watched, leaderClock, metDueKey);
         }
     }

@@ -27,7 +27,7 @@ internal sealed class SlotRedirection(Func<ITopology?> topology, CommandTable ta
         string leader = Encoding.ASCII.GetString(refusal)[Moved.Length..^2];
         bool isHere = isAsking || groups is null || groups.Serves(slot);
         string address = isHere || groups!.Serving(slot)?.Address is not { } other ? leader
-            : HostPort.Plain(other);
+            : HostPort.WithoutBrackets(other);
         return Encoding.ASCII.GetBytes($"-{(isAsking ? "ASK" : "MOVED")} {slot} {address}\r\n");
     }
 }

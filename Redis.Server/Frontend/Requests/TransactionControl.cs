@@ -170,10 +170,10 @@ internal static class TransactionControl
             payload = queue.Token is { } token
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
             payload = queue.AsksForRights ? AccessCheck.OnBehalf(client, payload) : payload;
-            payload = queue.HasScript || (queue.HasToken && queue.TakesMemory)
+            payload = queue.HasScript || (queue.HasToken && queue.MayAddData)
                 ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
             client.Requests.LocalParts = LocalPartsOf(queue);
-            queue.Depart();
+            queue.OnExecStaged();
             client.Pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
             client.Pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
         }
@@ -181,13 +181,13 @@ internal static class TransactionControl
         End(client);
     }
 
-    /// <summary>Redacts passwords in local commands, whose originals stay in <see cref="LocalParts"/>.</summary>
+    /// <summary>Redacts passwords in local commands, whose originals stay in <see cref="TransactionLocalCommands"/>.</summary>
     private static byte[] InLog(ClientConnection client, Command command, byte[] frame) =>
-        command is LocalCommand ? client.Services.Secrets.Hide(command, frame) : frame;
+        command is LocalCommand ? client.Services.Secrets.Redact(command, frame) : frame;
 
-    private static LocalParts? LocalPartsOf(TransactionQueue queue) => !queue.HasLocal ? null
-        : new LocalParts([.. queue.Frames
-            .Select((queued, position) => new LocalPart(position, queued.Command, queued.Frame))
+    private static TransactionLocalCommands? LocalPartsOf(TransactionQueue queue) => !queue.HasLocal ? null
+        : new TransactionLocalCommands([.. queue.Frames
+            .Select((queued, position) => new QueuedLocalCommand(position, queued.Command, queued.Frame))
             .Where(part => part.Command is LocalCommand)]);
 
     private static void Reply(ClientConnection client, Command command, byte[] reply, bool hasFailed = false) =>

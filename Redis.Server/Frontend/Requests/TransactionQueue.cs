@@ -27,10 +27,10 @@ internal sealed class TransactionQueue(Action<long> count)
     public bool WaitsInPause { get; private set; }
 
     /// <summary>Whether a queued command reads or changes data.</summary>
-    public bool IsAboutData { get; private set; }
+    public bool AccessesData { get; private set; }
 
     /// <summary>Whether a queued command may add data.</summary>
-    public bool TakesMemory { get; private set; }
+    public bool MayAddData { get; private set; }
 
     /// <summary>Whether a local command is queued.</summary>
     public bool HasLocal { get; private set; }
@@ -65,27 +65,27 @@ internal sealed class TransactionQueue(Action<long> count)
     /// <summary>
     /// The number and memory of the commands of the EXEC in flight; a count of -1 if there is none. Any thread.
     /// </summary>
-    public (int Count, long Bytes) UnderWay { get; private set; } = (-1, 0);
+    public (int Count, long Bytes) InFlight { get; private set; } = (-1, 0);
 
     public void Open() => IsOpen = true;
 
     /// <summary>Called when EXEC is staged.</summary>
-    public void Depart() => UnderWay = (_frames.Count, Bytes);
+    public void OnExecStaged() => InFlight = (_frames.Count, Bytes);
 
     /// <summary>Called on the apply thread when EXEC is answered.</summary>
-    public void Arrive() => UnderWay = (-1, 0);
+    public void OnExecAnswered() => InFlight = (-1, 0);
 
     public void Add(Command command, ReadOnlySpan<byte> frame, AclRights rights)
     {
         Rights ??= rights;
-        AsksForRights |= command.AsksForRights;
+        AsksForRights |= command.NeedsCallerRights;
         HasWrite |= command.EntersLog;
-        IsAboutData |= command.IsAboutData;
+        AccessesData |= command.AccessesData;
         ChangesKeys |= command.ChangesKeys;
         WaitsInPause |= command.MayWrite;
         HasLocal |= command is LocalCommand;
         HasScript |= command is ScriptCommand;
-        TakesMemory |= command.Has(CommandFlags.DenyOom);
+        MayAddData |= command.Has(CommandFlags.DenyOom);
         _frames.Add((command, frame.ToArray()));
         Bytes += frame.Length + Overhead;
     }
@@ -108,10 +108,10 @@ internal sealed class TransactionQueue(Action<long> count)
         HasWrite = false;
         ChangesKeys = false;
         WaitsInPause = false;
-        IsAboutData = false;
+        AccessesData = false;
         HasLocal = false;
         HasScript = false;
-        TakesMemory = false;
+        MayAddData = false;
         AsksForRights = false;
         Rights = null;
         _frames.Clear();

@@ -28,8 +28,8 @@ internal static class UnblockEntry
     {
         return args.Count <= 4 && ClientCommands.ReasonOf(args, 3) is not null
             && Numbers.TryParseInteger(args[2], out long id)
-            && services.Clients.Find(id)?.Requests.Unblockable is { } entry
-            && (services.Host.Consensus.State.Role == RaftRole.Leader || services.Host.AnswersClients)
+            && services.Clients.Find(id)?.Requests.UnblockableEntry is { } entry
+            && (services.Host.Consensus.State.Role == RaftRole.Leader || services.Host.ForwardsRequests)
             ? FrameRewriting.Build([Name, Digits(entry.Term), Digits(entry.Index)], args, 2)
             : null;
     }

@@ -41,7 +41,7 @@ internal sealed class UserBarrier(ClientServices services)
         IConsensus consensus = services.Host.Consensus;
         return IsRequested = _position > _coveredBytes
             && services.Host.Admission.State == NodeState.Up && consensus.State.Leader != 0
-            && services.Scripts.Watch.BusyError is null;
+            && services.Scripts.Monitor.BusyError is null;
     }
 
     /// <summary>Completes when the users are current, or when the leader does not confirm that in time.</summary>
@@ -50,7 +50,7 @@ internal sealed class UserBarrier(ClientServices services)
     {
         (IsRequested, _coveredBytes) = (false, received);
         Completion passed = new();
-        if (services.Host.Consensus.CatchUp(_ => passed.TrySetResult()))
+        if (services.Host.Consensus.ReadBarrier(_ => passed.TrySetResult()))
         {
             await passed.Task.WaitAsync(services.Options.Raft.ProxyResponseTimeout, Platform.Time)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -71,9 +71,9 @@ internal sealed class UserBarrier(ClientServices services)
             return false;
 
         ReadOnlySpan<byte> name = user == 0 ? "default"u8 : args[user];
-        return services.Options.NodeLogin is not { } login
-            || !name.SequenceEqual(ByteText.Bytes(services.Options.Raft.ClusterUser))
-            || !AclPassword.AreEqual(args[user + 1], ByteText.Bytes(login.Password));
+        return services.Options.PeerCredentials is not { } login
+            || !name.SequenceEqual(ByteText.Encode(services.Options.Raft.ClusterUser))
+            || !AclPassword.AreEqual(args[user + 1], ByteText.Encode(login.Password));
     }
 
     /// <summary>The commands by which nodes form and repair a cluster never wait either.</summary>

@@ -14,14 +14,14 @@ internal sealed class UserHeaders(ClientServices services)
     /// <param name="admittedAt">See <see cref="ClientSession.AdmittedAt"/>.</param>
     public byte[]? Of(string user, long admittedAt = 0)
     {
-        if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.SharesUsers)
+        if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.ReplicatesUsers)
             return null;
 
         // Cluster time never decreases, so no entry that is still to be applied can lock such a connection out.
-        if (admittedAt <= services.Host.Application.ClusterTime)
+        if (admittedAt <= services.Host.ApplyLoop.ClusterTime)
             admittedAt = 0;
 
-        SharedUsers users = services.Users.Shared;
+        ReplicatedUsers users = services.Users.Replicated;
         long revision = users.Revision;
         if (_key != (user, revision, admittedAt))
         {
@@ -41,6 +41,6 @@ internal sealed class UserHeaders(ClientServices services)
     {
         byte[]? own = Of(user);
         return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
-            isShared: services.Users.Shared.TryFind(user, out _) || services.Users.Find(user) is null);
+            isShared: services.Users.Replicated.TryFind(user, out _) || services.Users.Find(user) is null);
     }
 }

@@ -39,7 +39,7 @@ internal sealed class WaiterRights
         if (_users.Find(stream.Client.UserName) is { } user
             && Check(waiter, user.Rights, out Command command, out CommandArgs args) is { IsDenied: true } denial)
         {
-            stream.Client.Denied(denial.Reason, AclContext.TopLevel, denial.Object(command, args));
+            stream.Client.OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(command, args));
         }
     }
 
@@ -73,6 +73,6 @@ internal sealed class WaiterRights
     private void ProposeVerdict(EntryPosition waiter, string refusal)
     {
         if (_context.Version >= GroupVersion.Streams)
-            _host.Consensus.ProposeAnywhere(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
+            _host.Consensus.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
     }
 }

@@ -7,10 +7,10 @@ namespace Redis.Server.Frontend;
 /// <param name="Stream">The client; null for a callback.</param>
 /// <param name="Number">The number of the write, or of the last request of a batch with reads.</param>
 /// <param name="Done">Receives the outcome on the apply thread.</param>
-/// <param name="IsPatient">Whether the callback goes on waiting when the leader changes.</param>
+/// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>
 /// <param name="IsRead">Whether the client waits for a read index.</param>
 internal readonly record struct Proposer(
-    RequestStream? Stream, long Number, Action<ProposalFate>? Done = null, bool IsPatient = false, bool IsRead = false)
+    RequestStream? Stream, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false, bool IsRead = false)
 {
     /// <summary>The write. Its slot cannot be reused before Raft has reported its outcome.</summary>
     public ClientRequest? Request => Stream?[Number];

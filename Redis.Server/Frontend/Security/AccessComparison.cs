@@ -24,13 +24,13 @@ internal sealed class AccessComparison(
     private Dictionary<int, string> _reported = [];
 
     // The demands of the peers that require a password, by node id; null unless this node lacks one and a peer has one.
-    private volatile Dictionary<int, AccessDemand>? _stricterPeers;
+    private volatile Dictionary<int, AuthConfigSummary>? _stricterPeers;
 
     /// <summary>A description of the current differences; empty if there are none. Any thread.</summary>
     public string Warning { get; private set; } = "";
 
     /// <summary>What this node requires of clients.</summary>
-    public AccessDemand Own => AccessDemand.Of(users, options.Raft, self.ClusterId);
+    public AuthConfigSummary Own => AuthConfigSummary.Of(users, options.Raft, self.ClusterId);
 
     /// <summary>
     /// The error for a client's reads and writes if the leader requires a password that this node does not, and the
@@ -41,9 +41,9 @@ internal sealed class AccessComparison(
     /// </remarks>
     public byte[]? RefusalOf(ClientLogin login)
     {
-        if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AccessDemand? leader)
-            || !users.LetsAnyoneIn || !login.User.Rights.NeedsNoPassword
-            || (!users.UsesFile && users.Shared.TryFind(login.User.Name, out _)))
+        if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AuthConfigSummary? leader)
+            || !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword
+            || (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _)))
         {
             return null;
         }
@@ -51,7 +51,7 @@ internal sealed class AccessComparison(
         if (login.Password.Length == 0 || login.User != users.Default)
             return AclText.Bytes($"-{RemoteLogin.NoPassword(UserDirectory.DefaultName)}\r\n");
 
-        return AccessDemand.Of(users, options.Raft, self.ClusterId, login.Password) == leader ? null
+        return AuthConfigSummary.Of(users, options.Raft, self.ClusterId, login.Password) == leader ? null
             : AclText.Bytes($"-{RemoteLogin.OtherPassword(UserDirectory.DefaultName)}\r\n");
     }
 
@@ -83,9 +83,9 @@ internal sealed class AccessComparison(
 
     private async Task CompareAsync(IReadOnlyList<Raft.Core.Member> members)
     {
-        AccessDemand?[] demands = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
-        AccessDemand own = Own;
-        Dictionary<int, AccessDemand> stricter = [];
+        AuthConfigSummary?[] demands = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
+        AuthConfigSummary own = Own;
+        Dictionary<int, AuthConfigSummary> stricter = [];
         Dictionary<int, string> found = [];
         for (int i = 0; i < members.Count; i++)
         {
@@ -93,8 +93,8 @@ internal sealed class AccessComparison(
                 found[members[i].Id] = DifferenceOf(members[i], other, own);
 
             // A peer that does not answer keeps its last demand: a lost message must not lift the password.
-            AccessDemand? demand = demands[i] ?? _stricterPeers?.GetValueOrDefault(members[i].Id);
-            if (demand is { Password: true } && !own.Password)
+            AuthConfigSummary? demand = demands[i] ?? _stricterPeers?.GetValueOrDefault(members[i].Id);
+            if (demand is { RequiresPassword: true } && !own.RequiresPassword)
                 stricter[members[i].Id] = demand;
         }
 
@@ -116,23 +116,23 @@ internal sealed class AccessComparison(
         Warning = string.Join("; ", lasting.Values);
     }
 
-    private static string DifferenceOf(Raft.Core.Member member, AccessDemand other, AccessDemand own) =>
-        !other.Password && own.Password
+    private static string DifferenceOf(Raft.Core.Member member, AuthConfigSummary other, AuthConfigSummary own) =>
+        !other.RequiresPassword && own.RequiresPassword
             ? $"Node {member.Id} at {member.Address} asks clients for no password, but this node does: the data is open to everybody there"
-        : other.Password && !own.Password
+        : other.RequiresPassword && !own.RequiresPassword
             ? $"This node asks clients for no password, but node {member.Id} at {member.Address} does: the data is open to everybody here"
         : $"Node {member.Id} at {member.Address} has other users or passwords for clients than this node";
 
     /// <summary>What another node requires of clients; null if it does not answer.</summary>
-    private async Task<AccessDemand?> QueryAsync(Raft.Core.Member member)
+    private async Task<AuthConfigSummary?> QueryAsync(Raft.Core.Member member)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
         Platform.CancelAfter(limit, options.Raft.ResponseTimeout);
         try
         {
-            RespReply reply = await client.AskAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
+            RespReply reply = await client.CallAsync(member.Address, ["RAFT.ACCESS"], limit.Token)
                 .ConfigureAwait(false);
-            return AccessDemand.Parse([.. reply.Items.Select(item => item.Text)]);
+            return AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]);
         }
         catch (IOException)
         {

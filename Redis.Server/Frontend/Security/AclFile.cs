@@ -18,7 +18,7 @@ internal static class AclFile
         string text;
         try
         {
-            text = WrittenText.ReadFile(path);
+            text = TextFile.ReadFile(path);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
@@ -27,10 +27,10 @@ internal static class AclFile
 
         StringBuilder errors = new();
         int number = 0;
-        foreach (string line in WrittenText.Lines(text))
+        foreach (string line in TextFile.Lines(text))
         {
-            Take(path, ++number, line.Trim(' ', '\t'), rules, users, errors);
-            if (ByteText.HasBytes(line))
+            ParseLine(path, ++number, line.Trim(' ', '\t'), rules, users, errors);
+            if (ByteText.HasEscapedBytes(line))
                 notUtf8.Add($"{path}, line {number}");
         }
 
@@ -53,10 +53,10 @@ internal static class AclFile
         foreach (AclUser user in users.All)
             text.Append(AclText.Line(user.Name, user.Rights)).Append('\n');
 
-        FileReplacement.Write(path, AclText.Bytes(text.ToString()));
+        AtomicFile.Write(path, AclText.Bytes(text.ToString()));
     }
 
-    private static void Take(string path, int number, string line, AclRules rules, Dictionary<string, AclRights> users,
+    private static void ParseLine(string path, int number, string line, AclRules rules, Dictionary<string, AclRights> users,
         StringBuilder errors)
     {
         if (line is [] or ['#', ..])
@@ -99,10 +99,10 @@ internal static class AclFile
     private static bool TrySplit(string line, out List<byte[]> words)
     {
         string[] plain = line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries);
-        if (plain.Any(BeginsQuotedValue) && InlineCommand.TrySplit(ByteText.Bytes(line), out words))
+        if (plain.Any(BeginsQuotedValue) && InlineCommand.TrySplit(ByteText.Encode(line), out words))
             return true;
 
-        words = [.. plain.Select(word => ByteText.Bytes(word))];
+        words = [.. plain.Select(word => ByteText.Encode(word))];
         return !plain.Any(word => word[0] is '"' or '\'');
 
         static bool BeginsQuotedValue(string word) => word.AsSpan().IndexOfAny('"', '\'') is >= 0 and int quote

@@ -23,18 +23,18 @@ internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string 
     /// <summary>
     /// Whether another denial repeats this one, and so increments its count instead of adding an entry.
     /// </summary>
-    public bool IsLike(AclLogEntry other) =>
+    public bool IsRepeatedBy(AclLogEntry other) =>
         Reason == other.Reason && Context == other.Context && Object == other.Object && User == other.User
-        && Stopwatch.GetElapsedTime(At, other.At) <= AclLog.Together;
+        && Stopwatch.GetElapsedTime(At, other.At) <= AclLog.MergeWindow;
 }
 
 /// <summary>ACL LOG: the denials on this node, newest first. Thread-safe.</summary>
 internal sealed class AclLog(Func<long> maxLength)
 {
     /// <summary>Identical denials within this interval are merged into one entry.</summary>
-    public static readonly TimeSpan Together = TimeSpan.FromSeconds(60);
+    public static readonly TimeSpan MergeWindow = TimeSpan.FromSeconds(60);
 
-    private const int LookedAt = 10;
+    private const int MaxMergeCandidates = 10;
 
     private readonly LinkedList<AclLogEntry> _entries = new();
     private readonly long[] _refusals = new long[Enum.GetValues<AclReason>().Length];
@@ -49,8 +49,8 @@ internal sealed class AclLog(Func<long> maxLength)
         {
             _refusals[(int)entry.Reason]++;
             LinkedListNode<AclLogEntry>? like = _entries.First;
-            for (int i = 0; like is not null && !like.Value.IsLike(entry); i++)
-                like = i + 1 < LookedAt ? like.Next : null;
+            for (int i = 0; like is not null && !like.Value.IsRepeatedBy(entry); i++)
+                like = i + 1 < MaxMergeCandidates ? like.Next : null;
 
             if (like is not null)
             {

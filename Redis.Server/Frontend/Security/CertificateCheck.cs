@@ -10,7 +10,7 @@ internal static class CertificateCheck
     /// <summary>
     /// Describes why a peer's certificate was rejected. Returns null if it is valid or if none was presented.
     /// </summary>
-    public static string? Objection(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+    public static string? DescribeError(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
     {
         if (certificate is null || errors == SslPolicyErrors.None)
             return null;
@@ -21,7 +21,7 @@ internal static class CertificateCheck
             foreach (X509ChainStatus status in element.ChainElementStatus)
             {
                 if (status.Status == X509ChainStatusFlags.NotTimeValid)
-                    return OutOfTime(element.Certificate);
+                    return DescribeValidityError(element.Certificate);
 
                 found |= status.Status;
             }
@@ -37,10 +37,10 @@ internal static class CertificateCheck
     }
 
     /// <summary>Formats a time in UTC, to the minute.</summary>
-    public static string Moment(DateTime time) =>
+    public static string FormatTime(DateTime time) =>
         time.ToUniversalTime().ToString("yyyy-MM-dd HH:mm 'UTC'", CultureInfo.InvariantCulture);
 
-    private static string OutOfTime(X509Certificate2 certificate) => certificate.NotAfter < DateTime.Now
-        ? $"the certificate '{certificate.Subject}' expired on {Moment(certificate.NotAfter)}"
-        : $"the certificate '{certificate.Subject}' is valid only from {Moment(certificate.NotBefore)} on: is a clock wrong?";
+    private static string DescribeValidityError(X509Certificate2 certificate) => certificate.NotAfter < DateTime.Now
+        ? $"the certificate '{certificate.Subject}' expired on {FormatTime(certificate.NotAfter)}"
+        : $"the certificate '{certificate.Subject}' is valid only from {FormatTime(certificate.NotBefore)} on: is a clock wrong?";
 }

@@ -3,7 +3,7 @@ namespace Redis.Server.Frontend;
 /// <summary>Loads a node's local users from requirepass, the user directives or the aclfile.</summary>
 internal static class ConfiguredUsers
 {
-    private const string Both =
+    private const string FileAndDirectivesError =
         "Configuring Redis with users defined in redis.conf and at the same setting an ACL file path is invalid. This setup is very likely to " +
         "lead to configuration errors and security holes, please define either an ACL file or declare users directly in your redis.conf, but not both.";
 
@@ -14,13 +14,13 @@ internal static class ConfiguredUsers
     {
         SecuritySection section = options.Security;
         if (section.AclFile.Length > 0 && section.Users.Count > 0)
-            throw new ConfigurationException("the configuration", 0, $"aclfile {section.AclFile}", Both);
+            throw new ConfigurationException("the configuration", 0, $"aclfile {section.AclFile}", FileAndDirectivesError);
 
         if (section.RequirePass.Length > 0)
             users.SetDefaultPassword(section.RequirePass);
 
         HashSet<string> seen = new(StringComparer.Ordinal);
-        Refusals refusals = new();
+        ConfigurationErrors refusals = new();
         foreach (Directive directive in section.Users)
             refusals.Try(() => Add(users, seen, directive));
 
@@ -28,15 +28,15 @@ internal static class ConfiguredUsers
 
         if (users.UsesFile)
         {
-            string path = options.PathOf(section.AclFile);
-            if (AclFile.Load(path, users.Rules, options.NotUtf8, out Dictionary<string, AclRights> loaded)
+            string path = options.ResolvePath(section.AclFile);
+            if (AclFile.Load(path, users.Rules, options.InvalidUtf8Locations, out Dictionary<string, AclRights> loaded)
                 is { } errors)
             {
                 string reason = $"Aborting Redis startup because of ACL errors: {errors}";
                 throw new ConfigurationException("the configuration", 0, $"aclfile {section.AclFile}", reason);
             }
 
-            users.ReplaceOwn(loaded);
+            users.ReplaceLocal(loaded);
         }
     }
 
@@ -46,7 +46,7 @@ internal static class ConfiguredUsers
     /// </summary>
     public static string? Reconfigure(UserDirectory users, SecuritySection section)
     {
-        if (!users.UsesFile && users.Shared.TryFind(UserDirectory.DefaultName, out _))
+        if (!users.UsesFile && users.Replicated.TryFind(UserDirectory.DefaultName, out _))
         {
             return "the default user is the cluster's since ACL SETUSER default: change its password with ACL SETUSER default";
         }
@@ -70,9 +70,9 @@ internal static class ConfiguredUsers
         string usual = AclText.Rules(plain.Default.Rights);
         return
         [
-            .. users.Own.Select(own => users.Find(own.Name)).OfType<AclUser>() // skips users deleted through the log
+            .. users.LocalUsers.Select(own => users.Find(own.Name)).OfType<AclUser>() // skips users deleted through the log
                 .Where(user => user.Name != UserDirectory.DefaultName || AclText.Rules(user.Rights) != usual)
-                .Select(user => ByteText.Of(AclText.Bytes(AclText.Line(user.Name, user.Rights)))),
+                .Select(user => ByteText.Decode(AclText.Bytes(AclText.Line(user.Name, user.Rights)))),
         ];
     }
 
@@ -81,35 +81,35 @@ internal static class ConfiguredUsers
         string[] words = [.. directive.Arguments.Select(word => AclText.OfOption(word))];
         AclRules rules = users.Rules;
         if (!AclRules.IsValidName(AclText.Bytes(words[0])))
-            throw Refused(directive, words[0], AclRules.InvalidName["ERR ".Length..]);
+            throw InvalidDirective(directive, words[0], AclRules.InvalidName["ERR ".Length..]);
 
         if (!seen.Add(words[0]))
-            throw Refused(directive, words[0], "Duplicate user found. A user can only be defined once in config files");
+            throw InvalidDirective(directive, words[0], "Duplicate user found. A user can only be defined once in config files");
 
         if (!AclRules.TryMerge([.. words.Skip(1)], out List<string> merged, out string unmatched))
-            throw Refused(directive, unmatched, $"Unmatched parenthesis in acl selector starting at '{unmatched}'.");
+            throw InvalidDirective(directive, unmatched, $"Unmatched parenthesis in acl selector starting at '{unmatched}'.");
 
         AclRights rights = rules.NewUser();
         foreach (string rule in merged)
         {
             AclRuleError error = rules.Apply(rights, rule);
             if (error != AclRuleError.None)
-                throw Refused(directive, rule, error.Text());
+                throw InvalidDirective(directive, rule, error.Text());
         }
 
-        users.SetOwn(words[0], rights.Complete());
+        users.SetLocal(words[0], rights.Complete());
     }
 
     /// <summary>
     /// Builds the error for an invalid user directive. The rules are redacted because they may contain passwords,
     /// including ones whose leading > was forgotten.
     /// </summary>
-    private static ConfigurationException Refused(Directive directive, string word, string reason)
+    private static ConfigurationException InvalidDirective(Directive directive, string word, string reason)
     {
         string name = directive.Arguments[0];
         bool isOpen = word is ['+' or '-' or '~' or '%' or '&' or '(', ..] || word == AclText.OfOption(name);
         return (directive
             with
-        { Text = $"user {name} (hidden)" }).Refused($"Error in user declaration '{(isOpen ? word : "(hidden)")}': {reason}");
+        { Text = $"user {name} (hidden)" }).ToException($"Error in user declaration '{(isOpen ? word : "(hidden)")}': {reason}");
     }
 }

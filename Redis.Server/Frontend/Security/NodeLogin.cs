@@ -18,7 +18,7 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
 
     // Some of the commands belong to modules that a build may lack.
     private AclRights Rights => field ??= users.Rules.Parse("on -@all" + string.Concat(Commands
-        .Where(name => users.Table.Find(ByteText.Bytes(name.Split('|')[0])) is not null).Select(name => $" +{name}")));
+        .Where(name => users.Table.Find(ByteText.Encode(name.Split('|')[0])) is not null).Select(name => $" +{name}")));
 
     /// <summary>
     /// Returns a user restricted to the inter-node commands, or null if the credentials do not match this node's
@@ -26,8 +26,8 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
     /// </summary>
     public AclUser? Find(ReadOnlySpan<byte> name, ReadOnlySpan<byte> password) =>
         options.ClusterPassword.Length > 0
-        && name.SequenceEqual(ByteText.Bytes(options.ClusterUser))
-        && AclPassword.AreEqual(password, ByteText.Bytes(options.ClusterPassword))
+        && name.SequenceEqual(ByteText.Encode(options.ClusterUser))
+        && AclPassword.AreEqual(password, ByteText.Encode(options.ClusterPassword))
             ? new AclUser(AclText.Of(name), Rights)
             : null;
 }

@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class ProtectedMode(ServerOptions options, UserDirectory users)
 {
-    public bool Refuses(EndPoint? remote) =>
+    public bool Rejects(EndPoint? remote) =>
         options.ProtectedMode && users.Default.Rights.NeedsNoPassword && !IsLocal(remote);
 
     /// <summary>Whether a connection comes from a loopback address or a Unix socket.</summary>

@@ -18,19 +18,19 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
     /// because that node may not have applied the entry that set one.
     /// </summary>
     /// <param name="users">This node's users.</param>
-    /// <param name="isOfCluster">Whether the forwarding node belongs to this cluster.</param>
-    public string? Refusal(UserDirectory users, bool isOfCluster)
+    /// <param name="isSameCluster">Whether the forwarding node belongs to this cluster.</param>
+    public string? Validate(UserDirectory users, bool isSameCluster)
     {
         if (users.Find(User) is not { } account || (!account.Rights.NeedsNoPassword && Password.Length == 0))
             return NoPassword(User);
 
         AclRights rights = account.Rights;
-        if (isOfCluster && !users.UsesFile && users.Shared.TryFind(User, out _))
+        if (isSameCluster && !users.UsesFile && users.Replicated.TryFind(User, out _))
             return null;
 
         return !rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(Password))
                 ? OtherPassword(User)
-            : rights.IsUnrestricted || IsAllowed(rights, users) ? null
+            : rights.IsUnrestricted || HasSamePermissions(rights, users) ? null
             : $"NOPERM '{User}' has other rights on the leader than on the node you are connected to: give the nodes the same users";
     }
 
@@ -38,7 +38,7 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
     /// Whether the remote permissions equal the local ones. They are normalized with this node's command table first,
     /// because another release may serialize the same permissions differently.
     /// </summary>
-    private bool IsAllowed(AclRights rights, UserDirectory users)
+    private bool HasSamePermissions(AclRights rights, UserDirectory users)
     {
         string own = AclText.Permissions(rights, users.Table);
         if (own == Permissions)

@@ -18,9 +18,9 @@ internal static class RenamedCommands
         {
             (string name, string newName) = (rename.Arguments[0], rename.Arguments[1]);
             if (!byName.Remove(name, out Command? command))
-                throw rename.Refused("No such command in rename-command");
+                throw rename.ToException("No such command in rename-command");
             if (newName.Length > 0 && !byName.TryAdd(newName, command))
-                throw rename.Refused("Target command name already exists");
+                throw rename.ToException("Target command name already exists");
         }
 
         return new CommandTable([.. byName.Select(pair => (pair.Key, pair.Value))]);

@@ -13,20 +13,20 @@ internal sealed class SecretArguments(OptionTable options)
             new("keys", int.MaxValue, false)];
 
     /// <summary>The placeholder that replaces a secret.</summary>
-    public static byte[] Shown { get; } = "(redacted)"u8.ToArray();
+    public static byte[] Placeholder { get; } = "(redacted)"u8.ToArray();
 
     public bool IsSecret(Command command, CommandArgs args, int index) =>
         (command as LocalCommand)?.IsSecret?.Invoke(args, index) ?? IsSecret(command.FullName, args, index);
 
     /// <summary>Returns a copy of the request with all passwords redacted.</summary>
-    public byte[] Hide(Command command, byte[] frame)
+    public byte[] Redact(Command command, byte[] frame)
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
         List<byte[]> words = [];
         for (int i = 0; i < args.Count; i++)
-            words.Add(IsSecret(command, args, i) ? Shown : args[i].ToArray());
+            words.Add(IsSecret(command, args, i) ? Placeholder : args[i].ToArray());
 
         return FrameRewriting.Build(words, default, 0);
     }
@@ -41,7 +41,7 @@ internal sealed class SecretArguments(OptionTable options)
             index > 1 && (index % 2 == 0 ? Find(args[index]) is null : IsSecretValue(Find(args[index - 1]))),
         "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null, // SET was meant
         "raft.config" =>
-            index > 1 && IsSecretOfRaft(Find(args[2]) ?? options.Find($"raft.{ByteText.Of(args[2])}"), index),
+            index > 1 && IsSecretOfRaft(Find(args[2]) ?? options.Find($"raft.{ByteText.Decode(args[2])}"), index),
 
         // The remaining arguments are an arbitrary nested command, which may contain a password.
         "command|getkeys" or "command|getkeysandflags" => index > 2,
@@ -49,7 +49,7 @@ internal sealed class SecretArguments(OptionTable options)
         _ => false,
     };
 
-    private Option? Find(ReadOnlySpan<byte> name) => options.Find(ByteText.Of(name));
+    private Option? Find(ReadOnlySpan<byte> name) => options.Find(ByteText.Decode(name));
 
     private static bool IsSecretValue(Option? option) => option is null || option.Has(OptionFlags.Sensitive);
 
@@ -61,7 +61,7 @@ internal sealed class SecretArguments(OptionTable options)
         int at = start;
         while (at <= index)
         {
-            string word = ByteText.Of(args[at]);
+            string word = ByteText.Decode(args[at]);
             if (Array.Find(clauses, known => known.Word.Equals(word, StringComparison.OrdinalIgnoreCase))
                 is not { } clause)
             {

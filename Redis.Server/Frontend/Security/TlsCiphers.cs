@@ -16,7 +16,7 @@ internal static class TlsCiphers
 
     private static readonly string[] Ciphers = ["AES_", "CAMELLIA_", "CHACHA20_", "ARIA"];
 
-    private static readonly TlsCipherSuite[] UsualFor12 =
+    private static readonly TlsCipherSuite[] DefaultTls12Suites =
     [
         TlsCipherSuite.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, TlsCipherSuite.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
         TlsCipherSuite.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TlsCipherSuite.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
@@ -24,7 +24,7 @@ internal static class TlsCiphers
         TlsCipherSuite.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
     ];
 
-    private static readonly TlsCipherSuite[] UsualFor13 =
+    private static readonly TlsCipherSuite[] DefaultTls13Suites =
         [TlsCipherSuite.TLS_AES_256_GCM_SHA384, TlsCipherSuite.TLS_CHACHA20_POLY1305_SHA256,
             TlsCipherSuite.TLS_AES_128_GCM_SHA256];
 
@@ -41,9 +41,9 @@ internal static class TlsCiphers
             throw new FormatException("tls-ciphers and tls-ciphersuites cannot be chosen on this platform");
 
         IEnumerable<TlsCipherSuite> for12 = ciphers.Length == 0
-            ? UsualFor12 : Split(ciphers).Select(name => Find("tls-ciphers", name, Iana(name)));
+            ? DefaultTls12Suites : Split(ciphers).Select(name => Find("tls-ciphers", name, Iana(name)));
         IEnumerable<TlsCipherSuite> for13 = suites.Length == 0
-            ? UsualFor13 : Split(suites).Select(name => Find("tls-ciphersuites", name, name));
+            ? DefaultTls13Suites : Split(suites).Select(name => Find("tls-ciphersuites", name, name));
         try
         {
             return new CipherSuitesPolicy([.. for13, .. for12]);

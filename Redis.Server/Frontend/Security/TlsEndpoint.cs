@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend;
 internal sealed class TlsEndpoint
 {
     /// <summary>Time limit for a client's handshake.</summary>
-    public static readonly TimeSpan HandshakeLimit = TimeSpan.FromSeconds(10);
+    public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
@@ -21,7 +21,7 @@ internal sealed class TlsEndpoint
     public TlsEndpoint(ServerOptions options, ILogger logger)
     {
         (_options, _logger) = (options, logger);
-        if (IsWanted)
+        if (IsEnabled)
         {
             try
             {
@@ -39,9 +39,9 @@ internal sealed class TlsEndpoint
     }
 
     /// <summary>The expiry times of the certificates. The list instance changes only when they are reloaded.</summary>
-    public IReadOnlyList<CertificateTerm> Terms => _settings?.Terms ?? [];
+    public IReadOnlyList<CertificateExpiry> CertificateExpiries => _settings?.CertificateExpiries ?? [];
 
-    private bool IsWanted => _options.Tls.Port > 0 || _options.PeersUseTls || _options.Tls.IsUsedByModule;
+    private bool IsEnabled => _options.Tls.Port > 0 || _options.PeersUseTls || _options.Tls.IsUsedByModule;
 
     private TlsSettings Settings => _settings ?? throw new IOException("TLS is not configured");
 
@@ -50,7 +50,7 @@ internal sealed class TlsEndpoint
     /// <exception cref="IOException">The client does not speak TLS.</exception>
     public async Task<Transport> AcceptAsync(Socket socket)
     {
-        using CancellationTokenSource limit = new(HandshakeLimit);
+        using CancellationTokenSource limit = new(HandshakeTimeout);
         return await TlsHandshake.AcceptAsync(socket, Settings.Server, limit.Token).ConfigureAwait(false);
     }
 
@@ -70,7 +70,7 @@ internal sealed class TlsEndpoint
 
     private string? Reconfigure()
     {
-        if (!IsWanted)
+        if (!IsEnabled)
             return null;
 
         try

@@ -12,9 +12,9 @@ namespace Redis.Server.Frontend;
 internal sealed class TlsSettings
 {
     private TlsSettings(SslServerAuthenticationOptions server, SslClientAuthenticationOptions client,
-        IReadOnlyList<CertificateTerm> terms)
+        IReadOnlyList<CertificateExpiry> terms)
     {
-        Terms = terms;
+        CertificateExpiries = terms;
         Server = server;
         Client = client;
     }
@@ -22,7 +22,7 @@ internal sealed class TlsSettings
     public SslServerAuthenticationOptions Server { get; }
 
     /// <summary>When the certificates expire.</summary>
-    public IReadOnlyList<CertificateTerm> Terms { get; }
+    public IReadOnlyList<CertificateExpiry> CertificateExpiries { get; }
 
     /// <summary>The template for outbound connections; <see cref="ClientTo"/> adds the target host.</summary>
     private SslClientAuthenticationOptions Client { get; }
@@ -63,9 +63,9 @@ internal sealed class TlsSettings
                 AllowRenegotiation = false,
                 RemoteCertificateValidationCallback = (stream, certificate, chain, errors) => certificate is null
                     ? tls.AuthClients != TlsClientAuthentication.Yes
-                        || Objects(stream, "it showed no certificate, which tls-auth-clients asks for")
+                        || Reject(stream, "it showed no certificate, which tls-auth-clients asks for")
                     : errors == SslPolicyErrors.None
-                        || Objects(stream, CertificateCheck.Objection(certificate, chain, errors)),
+                        || Reject(stream, CertificateCheck.DescribeError(certificate, chain, errors)),
             },
             new SslClientAuthenticationOptions
             {
@@ -78,14 +78,14 @@ internal sealed class TlsSettings
                 // As in Redis, peers are verified by their CA and not by host name, because members' addresses change.
                 RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
                     IsTrusted(certificate, errors)
-                    || Objects(stream,
-                        CertificateCheck.Objection(certificate, chain,
+                    || Reject(stream,
+                        CertificateCheck.DescribeError(certificate, chain,
                             errors & ~SslPolicyErrors.RemoteCertificateNameMismatch)),
             },
             clientIdentity == identity
-                ? [CertificateTerm.Of("tls-cert-file", identity, trust)]
-                : [CertificateTerm.Of("tls-cert-file", identity, trust),
-                    CertificateTerm.Of("tls-client-cert-file", clientIdentity, trust)]);
+                ? [CertificateExpiry.Of("tls-cert-file", identity, trust)]
+                : [CertificateExpiry.Of("tls-cert-file", identity, trust),
+                    CertificateExpiry.Of("tls-client-cert-file", clientIdentity, trust)]);
     }
 
     /// <summary>
@@ -93,7 +93,7 @@ internal sealed class TlsSettings
     /// CAs of tls-ca-cert-*, or else the system's.
     /// </summary>
     /// <exception cref="FormatException">An option or file is missing, unreadable or invalid.</exception>
-    public static Func<string, SslClientAuthenticationOptions> OfTool(ServerOptions options, bool trustsAnyone)
+    public static Func<string, SslClientAuthenticationOptions> ForTool(ServerOptions options, bool trustsAnyone)
     {
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
@@ -126,7 +126,7 @@ internal sealed class TlsSettings
         certificate is not null && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == SslPolicyErrors.None;
 
     /// <summary>Stores the rejection reason on the stream, and returns false for the validation callback.</summary>
-    private static bool Objects(object stream, string? reason)
+    private static bool Reject(object stream, string? reason)
     {
         TlsHandshake.SetRefusalReason(stream, reason);
         return false;
@@ -161,12 +161,12 @@ internal sealed class TlsSettings
     private static X509ChainPolicy Trust(ServerOptions options)
     {
         X509ChainPolicy policy = Offline(X509ChainTrustMode.CustomRootTrust);
-        List<string> files = options.Tls.CaCertFile.Length > 0 ? [options.PathOf(options.Tls.CaCertFile)] : [];
+        List<string> files = options.Tls.CaCertFile.Length > 0 ? [options.ResolvePath(options.Tls.CaCertFile)] : [];
         try
         {
             if (options.Tls.CaCertDir.Length > 0)
             {
-                files.AddRange(Directory.EnumerateFiles(options.PathOf(options.Tls.CaCertDir)).Where(IsCertificateFile)
+                files.AddRange(Directory.EnumerateFiles(options.ResolvePath(options.Tls.CaCertDir)).Where(IsCertificateFile)
                     .Order(StringComparer.Ordinal));
             }
         }
@@ -208,8 +208,8 @@ internal sealed class TlsSettings
     private static SslStreamCertificateContext Identity(ServerOptions options, string certFile, string keyFile,
         string passphrase)
     {
-        string certPath = options.PathOf(certFile);
-        string keyPath = options.PathOf(keyFile);
+        string certPath = options.ResolvePath(certFile);
+        string keyPath = options.ResolvePath(keyFile);
         X509Certificate2Collection chain = Read("tls-cert-file", certPath);
         try
         {

@@ -1,7 +1,7 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The effective users of this node. Replicated users (<see cref="SharedUsers"/>) override local users, which are the
+/// The effective users of this node. Replicated users (<see cref="ReplicatedUsers"/>) override local users, which are the
 /// default user and those in the configuration. With an aclfile all users are local. Modified at startup and on the
 /// apply thread; readable from any thread.
 /// </summary>
@@ -14,17 +14,17 @@ internal sealed class UserDirectory
 
     private readonly Lock _lock = new();
     private readonly SecuritySection _options;
-    private readonly SortedDictionary<string, AclRights> _own = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, AclRights> _local = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, AclUser> _users = new(StringComparer.Ordinal);
 
     public UserDirectory(CommandTable table, SecuritySection options)
     {
         Table = table;
         _options = options;
-        Shared = new SharedUsers(table, Refresh);
+        Replicated = new ReplicatedUsers(table, Refresh);
         AclRights rights = Rules.NewUser();
         _ = Rules.Apply(rights, DefaultRules, out rights);
-        _own[DefaultName] = rights;
+        _local[DefaultName] = rights;
         Default = _users[DefaultName] = new AclUser(DefaultName, rights);
     }
 
@@ -32,7 +32,7 @@ internal sealed class UserDirectory
     public CommandTable Table { get; }
 
     /// <summary>The replicated users.</summary>
-    public SharedUsers Shared { get; }
+    public ReplicatedUsers Replicated { get; }
 
     /// <summary>The user of a connection before it logs in. Never deleted.</summary>
     public AclUser Default { get; }
@@ -49,7 +49,7 @@ internal sealed class UserDirectory
     public bool UsesFile => _options.AclFile.Length > 0;
 
     /// <summary>Whether connections need no password.</summary>
-    public bool LetsAnyoneIn => Default.Rights is { NeedsNoPassword: true, IsEnabled: true };
+    public bool AllowsAnonymous => Default.Rights is { NeedsNoPassword: true, IsEnabled: true };
 
     /// <summary>Raised when a user is deleted. Its connections must be closed.</summary>
     public event Action<AclUser>? Deleted;
@@ -68,12 +68,12 @@ internal sealed class UserDirectory
     }
 
     /// <summary>The local users, from this node's configuration.</summary>
-    public IReadOnlyList<(string Name, AclRights Rights)> Own
+    public IReadOnlyList<(string Name, AclRights Rights)> LocalUsers
     {
         get
         {
             lock (_lock)
-                return [.. _own.Select(pair => (pair.Key, pair.Value))];
+                return [.. _local.Select(pair => (pair.Key, pair.Value))];
         }
     }
 
@@ -86,10 +86,10 @@ internal sealed class UserDirectory
     public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Of(name));
 
     /// <summary>Looks up a local user, even if a replicated user hides it.</summary>
-    public AclRights? FindOwn(string name)
+    public AclRights? FindLocal(string name)
     {
         lock (_lock)
-            return _own.GetValueOrDefault(name);
+            return _local.GetValueOrDefault(name);
     }
 
     /// <summary>The user, if it exists and is enabled and the password is right.</summary>
@@ -103,33 +103,33 @@ internal sealed class UserDirectory
             && user.Rights.Selectors.Exists(selector => selector.Commands.Has(set));
 
     /// <summary>Creates or updates a local user.</summary>
-    public void SetOwn(string name, AclRights rights)
+    public void SetLocal(string name, AclRights rights)
     {
         lock (_lock)
-            _own[name] = rights;
+            _local[name] = rights;
 
         Refresh(name);
     }
 
     /// <summary>Deletes a local user.</summary>
-    public bool DeleteOwn(string name)
+    public bool DeleteLocal(string name)
     {
         bool existed;
         lock (_lock)
-            existed = name != DefaultName && _own.Remove(name);
+            existed = name != DefaultName && _local.Remove(name);
 
         Refresh(name);
         return existed;
     }
 
     /// <summary>Replaces the local users (ACL LOAD). Users that still exist keep their connections.</summary>
-    public void ReplaceOwn(IReadOnlyDictionary<string, AclRights> users)
+    public void ReplaceLocal(IReadOnlyDictionary<string, AclRights> users)
     {
-        foreach ((string name, _) in Own.Where(own => !users.ContainsKey(own.Name)))
-            DeleteOwn(name);
+        foreach ((string name, _) in LocalUsers.Where(own => !users.ContainsKey(own.Name)))
+            DeleteLocal(name);
 
         foreach ((string name, AclRights rights) in users)
-            SetOwn(name, rights);
+            SetLocal(name, rights);
     }
 
     /// <summary>Makes requirepass the default user's only password. An empty password means nopass.</summary>
@@ -138,10 +138,10 @@ internal sealed class UserDirectory
         string[] rules = password.Length > 0 ? ["resetpass", ">" + AclText.OfOption(password)] : ["nopass"];
         AclRights before;
         lock (_lock)
-            before = _own[DefaultName];
+            before = _local[DefaultName];
 
         _ = Rules.Apply(before, rules, out AclRights rights);
-        SetOwn(DefaultName, rights);
+        SetLocal(DefaultName, rights);
     }
 
     /// <summary>Recomputes a user's effective rights: the replicated ones if present, or else the local ones.</summary>
@@ -152,8 +152,8 @@ internal sealed class UserDirectory
         AclRights? before = null;
         lock (_lock)
         {
-            AclRights? rights = !UsesFile && Shared.TryFind(name, out AclRights? shared)
-                ? shared : _own.GetValueOrDefault(name);
+            AclRights? rights = !UsesFile && Replicated.TryFind(name, out AclRights? shared)
+                ? shared : _local.GetValueOrDefault(name);
             AclUser? user = _users.GetValueOrDefault(name);
             if (rights is null)
             {

@@ -23,7 +23,7 @@ internal sealed class UserEntries(UserDirectory users)
     [
         new("raft.setuser", -FirstRule, Flags, AclCategories.None,
             Set) { IsForAllGroups = true, Form = FormOf("setuser"u8,
-                static args => Enumerable.Repeat(SecretArguments.Shown, args.Count - FirstRule + 1)) },
+                static args => Enumerable.Repeat(SecretArguments.Placeholder, args.Count - FirstRule + 1)) },
         new("raft.deluser", -3, Flags, AclCategories.None, Delete)
             { IsForAllGroups = true, Form = FormOf("deluser"u8, NamesOf) },
     ];
@@ -48,7 +48,7 @@ internal sealed class UserEntries(UserDirectory users)
     /// Whether ACL SETUSER has a rule that is invalid for any user. Such a request is kept out of the log, because the
     /// invalid rule may be a plaintext password whose prefix was forgotten.
     /// </summary>
-    public bool IsInVain(CommandArgs args) => users.Rules.AreWrong(AclText.Of(args, 3));
+    public bool HasInvalidRule(CommandArgs args) => users.Rules.HasInvalidRule(AclText.Of(args, 3));
 
     /// <summary>
     /// Maps each hashed password-removal rule back to the rule as typed, so that errors can quote the original.
@@ -69,13 +69,13 @@ internal sealed class UserEntries(UserDirectory users)
     /// Returns an error if ACL SETUSER or DELUSER would stop nodes from authenticating to each other; otherwise null.
     /// Such a change could not be undone, because undoing it needs a quorum.
     /// </summary>
-    public string? CutsNodesOff(CommandArgs args, ServerOptions options)
+    public string? CheckPeerLockout(CommandArgs args, ServerOptions options)
     {
         string nodes = AclText.OfOption(options.Raft.ClusterUser);
-        string password = options.NodeLogin?.Password ?? "";
+        string password = options.PeerCredentials?.Password ?? "";
         AclRights? before = users.Find(nodes)?.Rights;
         bool deletes = args.Is(1, "deluser"u8);
-        if (before is null || !LetsNodesIn(before, password) || (deletes && nodes == UserDirectory.DefaultName))
+        if (before is null || !AllowsPeerLogin(before, password) || (deletes && nodes == UserDirectory.DefaultName))
             return null; // nothing changes, or the command fails anyway
 
         AclRights? after = before;
@@ -85,14 +85,14 @@ internal sealed class UserEntries(UserDirectory users)
                 after = deletes ? null : Changed(before, args);
         }
 
-        return after is not null && LetsNodesIn(after, password)
+        return after is not null && AllowsPeerLogin(after, password)
             ? null
             : $"ERR the nodes of this cluster log in as '{nodes}' and would be locked out: see raft.cluster-user and raft.cluster-password";
     }
 
-    private bool LetsNodesIn(AclRights rights, string password) =>
+    private bool AllowsPeerLogin(AclRights rights, string password) =>
         rights.IsEnabled
-        && (rights.NeedsNoPassword || AclPassword.Matches(rights, ByteText.Bytes(password)))
+        && (rights.NeedsNoPassword || AclPassword.Matches(rights, ByteText.Encode(password)))
         && users.Table.Find("raft.peer"u8) is { } peer
         && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
 
@@ -103,7 +103,7 @@ internal sealed class UserEntries(UserDirectory users)
     private byte[] RewriteSet(CommandArgs args, int groupVersion)
     {
         string name = AclText.Of(args[2]);
-        AclRights? own = users.FindOwn(name);
+        AclRights? own = users.FindLocal(name);
         List<byte[]> words =
         [
             SetName, args[2].ToArray(), users.NewUsersSeeAllChannels ? Yes : No, own is null ? No : Yes,
@@ -132,7 +132,7 @@ internal sealed class UserEntries(UserDirectory users)
         for (int i = 2; i < args.Count; i++)
         {
             words.Add(args[i].ToArray());
-            words.Add(users.FindOwn(AclText.Of(args[i])) is null ? No : Yes);
+            words.Add(users.FindLocal(AclText.Of(args[i])) is null ? No : Yes);
         }
 
         return FrameRewriting.Build(words, default, 0);
@@ -143,7 +143,7 @@ internal sealed class UserEntries(UserDirectory users)
         string name = AclText.Of(args[1]);
         AclRules rules = new(users.Table, args.Is(2, Yes), context.Version);
         bool isOwn = args.Is(3, Yes);
-        if (!users.Shared.TryFind(name, out AclRights? before))
+        if (!users.Replicated.TryFind(name, out AclRights? before))
             before = isOwn ? rules.Parse(AclText.Of(args[4])) : null;
 
         if (!AclRules.IsValidName(args[1]))
@@ -153,12 +153,12 @@ internal sealed class UserEntries(UserDirectory users)
         else if (rules.Apply(before ?? rules.NewUser(), AclText.Of(args, FirstRule), out AclRights after) is { } error)
         {
             // Only this node knows the typed password, so a reply that all nodes store must quote the hash.
-            IRefusalWitness? witness = context.Once.IsRecording ? null : context.Witness;
+            IAclErrorObserver? witness = context.Once.IsRecording ? null : context.DenialObserver;
             context.Reply.Error($"ERR {witness?.AsTyped(error) ?? error}");
         }
         else
         {
-            users.Shared.Set(name, after, isOwn);
+            users.Replicated.Set(name, after, isOwn);
             context.Common?.Changed(CommonKind.User, name);
             context.Reply.Ok();
         }
@@ -171,7 +171,7 @@ internal sealed class UserEntries(UserDirectory users)
         {
             if (AclText.Of(args[i]) == UserDirectory.DefaultName)
             {
-                context.Reply.Error(AclRules.DefaultStays);
+                context.Reply.Error(AclRules.CannotRemoveDefault);
                 return;
             }
         }
@@ -179,7 +179,7 @@ internal sealed class UserEntries(UserDirectory users)
         for (int i = 1; i < args.Count; i += 2)
         {
             string name = AclText.Of(args[i]);
-            if (users.Shared.Delete(name, args.Is(i + 1, Yes)))
+            if (users.Replicated.Delete(name, args.Is(i + 1, Yes)))
             {
                 deleted++;
                 context.Common?.Changed(CommonKind.User, name);

@@ -30,7 +30,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     public LatencyEvents Latency { get; } = new();
 
     /// <summary>The current or last HOTKEYS session; null if there is none.</summary>
-    public HotKeySearch? HotKeys { get; set; }
+    public HotKeyTracker? HotKeys { get; set; }
 
     public MonitorFeed Monitors { get; } = new(new SecretArguments(options.Table));
 
@@ -61,7 +61,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         {
             (_untimedCommand, _lastEnd) = (command, started);
             _untimedCalls++;
-            Statistics.Ran(command, 0, failed: false, isTracked: false);
+            Statistics.OnExecuted(command, 0, failed: false, isTracked: false);
             return;
         }
 
@@ -70,10 +70,10 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         if (_untimedCalls > 0)
             nanoseconds = ShareWithUntimedCalls(nanoseconds, client);
 
-        Statistics.Ran(command.Form?.Of ?? command, nanoseconds, failed, _options.LatencyTracking);
-        client?.Took(nanoseconds);
+        Statistics.OnExecuted(command.Form?.Of ?? command, nanoseconds, failed, _options.LatencyTracking);
+        client?.AddCommandTime(nanoseconds);
         if (HotKeys is not null && args.Count > 0)
-            HotKeys.Ran(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
+            HotKeys.OnExecuted(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
         long microseconds = nanoseconds / 1000;
         LogIfSlow(command, args, microseconds, client);
         if (_options.LatencyMonitorThreshold is > 0 and long threshold && microseconds / 1000 >= threshold)
@@ -84,7 +84,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
         Ran(command, args, started, failed, (RequestStream?)client, replyBytes);
 
-    ICallWitness? ICommandMeter.OnScriptStarting(Command command, CommandArgs args, EngineClient client)
+    IScriptCallObserver? ICommandMeter.OnScriptStarting(Command command, CommandArgs args, EngineClient client)
     {
         if (Monitors.Count == 0)
             return null;
@@ -95,29 +95,29 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     long ICallMeter.Now => Platform.Timestamp;
 
-    void ICallMeter.Ran(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply)
+    void ICallMeter.OnExecuted(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply)
     {
         if (reply is [(byte)'-', .. ReadOnlySpan<byte> error])
             Statistics.CountError(error);
 
         long nanoseconds = (Platform.Timestamp - started) * (1_000_000_000 / Stopwatch.Frequency);
-        Statistics.Ran(command, nanoseconds, reply is [(byte)'-', ..], _options.LatencyTracking);
+        Statistics.OnExecuted(command, nanoseconds, reply is [(byte)'-', ..], _options.LatencyTracking);
         LogIfSlow(command, args, nanoseconds / 1000, ScriptIdentity.Instance);
     }
 
-    void ICallMeter.Refused(Command? command, ReadOnlySpan<byte> error)
+    void ICallMeter.OnRejected(Command? command, ReadOnlySpan<byte> error)
     {
         Statistics.CountError(error);
         if (command is not null)
-            Statistics.Rejected(command);
+            Statistics.OnRejected(command);
     }
 
-    void ICallMeter.FailedLate(Command command, bool isRefused)
+    void ICallMeter.OnBlockedCommandFailed(Command command, bool isRefused)
     {
         if (isRefused)
-            Statistics.Rejected(command);
+            Statistics.OnRejected(command);
         else
-            Statistics.FailedLate(command);
+            Statistics.OnBlockedCommandFailed(command);
     }
 
     /// <summary>
@@ -134,11 +134,11 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
         if (failed && !request.IsFailedCall)
         {
-            Statistics.Rejected(command);
+            Statistics.OnRejected(command);
         }
         else
         {
-            Statistics.Ran(command, 0, failed, _options.LatencyTracking);
+            Statistics.OnExecuted(command, 0, failed, _options.LatencyTracking);
             LogIfSlow(command, default, 0, client);
             if (Monitors.Count > 0)
                 Monitors.Show(command, default, client);
@@ -157,7 +157,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         long share = Math.Min(nanoseconds / (_untimedCalls + 1), maxShare);
         long shared = share * _untimedCalls;
         Statistics.Find(_untimedCommand!)?.AddTime(share, _untimedCalls, _options.LatencyTracking);
-        client?.Took(shared);
+        client?.AddCommandTime(shared);
         _untimedCalls = 0;
         return nanoseconds - shared;
     }

@@ -22,7 +22,7 @@ internal sealed class CommandRecord(Command command)
     /// <summary>The distribution of durations; null if none was tracked.</summary>
     public LatencyHistogram? Histogram => _histogram;
 
-    public void Ran(long nanoseconds, bool failed, bool isTracked)
+    public void OnExecuted(long nanoseconds, bool failed, bool isTracked)
     {
         Calls++;
         Nanoseconds += nanoseconds;

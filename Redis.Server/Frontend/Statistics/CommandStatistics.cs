@@ -28,16 +28,16 @@ internal sealed class CommandStatistics
 
     public CommandRecord? Find(Command command) => command.Ordinal < _records.Length ? _records[command.Ordinal] : null;
 
-    public void Ran(Command command, long nanoseconds, bool failed, bool isTracked)
+    public void OnExecuted(Command command, long nanoseconds, bool failed, bool isTracked)
     {
         _processed++;
-        RecordOf(command).Ran(nanoseconds, failed, isTracked);
+        RecordOf(command).OnExecuted(nanoseconds, failed, isTracked);
     }
 
-    public void Rejected(Command command) => RecordOf(command).CountRejected();
+    public void OnRejected(Command command) => RecordOf(command).CountRejected();
 
     /// <summary>Counts the failure of a blocking command whose call was already recorded.</summary>
-    public void FailedLate(Command command) => RecordOf(command).CountFailed();
+    public void OnBlockedCommandFailed(Command command) => RecordOf(command).CountFailed();
 
     /// <summary>
     /// Counts an error reply by its code, which is the first word. A reply without a short first word counts as ERR.
@@ -46,7 +46,7 @@ internal sealed class CommandStatistics
     {
         Errors++;
         int end = text[..Math.Min(text.Length, MaxErrorCodeLength + 1)].IndexOf((byte)' ');
-        string code = end < 0 ? "ERR" : ByteText.Of(text[..end]);
+        string code = end < 0 ? "ERR" : ByteText.Decode(text[..end]);
         if (_errors.TryGetValue(code, out long count) || _errors.Count < MaxErrorCodes)
             _errors[code] = count + 1;
     }

@@ -16,7 +16,7 @@ internal interface IClientIdentity
     bool WritesLowerCase { get; }
 
     /// <summary>Reports the duration of one of the client's commands.</summary>
-    void Took(long nanoseconds)
+    void AddCommandTime(long nanoseconds)
     {
     }
 }

@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// MONITOR: streams the commands of this node's clients to the monitoring clients. Apply thread only.
 /// </summary>
-internal sealed class MonitorFeed(SecretArguments secrets) : ICallWitness
+internal sealed class MonitorFeed(SecretArguments secrets) : IScriptCallObserver
 {
     private readonly HashSet<ISubscriber> _monitors = [];
 
@@ -28,7 +28,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : ICallWitness
     public void ShowScript(Command command, CommandArgs args, IClientIdentity client) =>
         Write(command, args, client.Database, client.Address, isLowerCase: false);
 
-    public void Called(Command command, CommandArgs args, int database) =>
+    public void OnCalled(Command command, CommandArgs args, int database) =>
         Show(command, args, database, "lua", isLowerCase: false);
 
     private void Show(Command command, CommandArgs args, int database, string address, bool isLowerCase)

@@ -20,7 +20,7 @@ internal sealed class ProxyCounters
     /// <summary>Requests that are waiting for a reply.</summary>
     public long Outstanding => Volatile.Read(ref _outstanding);
 
-    public void Asked(int requests)
+    public void OnSent(int requests)
     {
         Interlocked.Add(ref _requests, requests);
         Interlocked.Add(ref _outstanding, requests);
@@ -29,15 +29,15 @@ internal sealed class ProxyCounters
     /// <summary>Counts requests that involve the leader but whose reply this node produces.</summary>
     public void Forwarded(int requests) => Interlocked.Add(ref _requests, requests);
 
-    public void Answered() => Interlocked.Decrement(ref _outstanding);
+    public void OnReplied() => Interlocked.Decrement(ref _outstanding);
 
-    public void NotSent()
+    public void OnSendFailed()
     {
         Interlocked.Decrement(ref _outstanding);
         Interlocked.Increment(ref _failedRequests);
     }
 
-    public void NotAnswered()
+    public void OnReplyLost()
     {
         Interlocked.Decrement(ref _outstanding);
         Interlocked.Increment(ref _failedResponses);

@@ -53,7 +53,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
         int shown = args.Count > options.SlowLogMaxArguments ? options.SlowLogMaxArguments - 1 : args.Count;
         int longest = options.SlowLogMaxArgumentLength;
         for (int i = 0; i < shown; i++)
-            shortened.Add(secrets.IsSecret(command, args, i) ? SecretArguments.Shown : Shorten(args[i], longest));
+            shortened.Add(secrets.IsSecret(command, args, i) ? SecretArguments.Placeholder : Shorten(args[i], longest));
 
         if (shown < args.Count)
             shortened.Add(Encoding.ASCII.GetBytes($"... ({args.Count - shown} more arguments)"));

@@ -99,7 +99,7 @@ internal static class BackupArchive
                 RdbReader start = new(file.DataStream!, new DataOptions());
                 summary = summary with
                 {
-                    HasKeys = start.ReadStart() || summary.HasKeys,
+                    HasKeys = start.ReadPreamble() || summary.HasKeys,
                     Origins = [.. summary.Origins, .. BackupOrigins.In(start.Extras)],
                 };
             }

@@ -24,7 +24,7 @@ internal static class BackupMetrics
 
         double? SinceLastBackup() => times.LastAt > 0 ? SecondsSince(times.LastAt) : null;
 
-        double? Interval() => services.Options.Backups.Every is { Ticks: > 0 } every ? every.TotalSeconds : null;
+        double? Interval() => services.Options.Backups.Interval is { Ticks: > 0 } every ? every.TotalSeconds : null;
 
         static double SecondsSince(long time) => Math.Max(0, Platform.UnixMilliseconds - time) / 1000.0;
     }

@@ -3,30 +3,30 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>The options for scheduled backups.</summary>
 internal sealed class BackupSection(OptionTable table)
 {
-    private readonly IntegerOption _every = table.BeginBefore("slowlog-log-slower-than", OptionSection.Backups).Add(
+    private readonly IntegerOption _interval = table.BeginBefore("slowlog-log-slower-than", OptionSection.Backups).Add(
         new IntegerOption(
-            "backup-every", 0, 0, int.MaxValue, "s", OptionFlags.Ours,
+            "backup-every", 0, 0, int.MaxValue, "s", OptionFlags.NotInRedis,
             "How often the cluster is backed up, by one of the nodes that have this option; 0: never."));
 
     /// <summary>The interval between backups; zero disables them.</summary>
-    public TimeSpan Every => TimeSpan.FromSeconds(_every.Value);
+    public TimeSpan Interval => TimeSpan.FromSeconds(_interval.Value);
 
     // Protected, because the value may name a program that the server will run.
-    private readonly TextOption _to = table.Add(new TextOption(
-        "backup-to", "", OptionFlags.Ours | OptionFlags.Protected,
+    private readonly TextOption _destination = table.Add(new TextOption(
+        "backup-to", "", OptionFlags.NotInRedis | OptionFlags.Protected,
         "Where backups and the log archive are stored: a directory, or a storage program.", accepts: "path"));
 
     /// <summary>The directory or program that receives backups; empty if none is configured.</summary>
-    public string To => _to.Value;
+    public string Destination => _destination.Value;
 
-    private readonly IntegerOption _keep = table.Add(new IntegerOption(
-        "backup-keep", 7, 0, int.MaxValue, "", OptionFlags.Ours,
+    private readonly IntegerOption _retentionCount = table.Add(new IntegerOption(
+        "backup-keep", 7, 0, int.MaxValue, "", OptionFlags.NotInRedis,
         "How many backups are kept. Older ones are deleted, with the archived log before them; 0: keep all."));
 
-    public int Keep => (int)_keep.Value;
+    public int RetentionCount => (int)_retentionCount.Value;
 
     private readonly IntegerOption _archiveEvery = table.Add(new IntegerOption(
-        "backup-archive-every", 30, 0, 3600, "s", OptionFlags.Ours,
+        "backup-archive-every", 30, 0, 3600, "s", OptionFlags.NotInRedis,
         "How often the leader copies new log entries to backup-to, for point-in-time recovery; 0: never."));
 
     /// <summary>The longest interval between uploads of the log; zero disables the archive.</summary>

@@ -12,10 +12,10 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
     public override void AddOptions(ServerOptions options)
     {
         BackupSection backups = options.Backups;
-        options.Table.Pairs =
+        options.Table.Constraints =
         [
-            .. options.Table.Pairs,
-            new OptionPair("backup-every", "backup-to", () => backups.Every > TimeSpan.Zero && backups.To.Length == 0
+            .. options.Table.Constraints,
+            new OptionConstraint("backup-every", "backup-to", () => backups.Interval > TimeSpan.Zero && backups.Destination.Length == 0
                 ? "backup-every needs a directory or program in backup-to" : null),
         ];
     }

@@ -23,7 +23,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
 
     private ServerOptions Options => services.Options;
 
-    private TimeSpan Every => Options.Backups.Every;
+    private TimeSpan Every => Options.Backups.Interval;
 
     private bool IsDue => Every > TimeSpan.Zero && services.Host.Admission.State == NodeState.Up
         && services.Host.Time - services.Context.BackupTimes.LastAt >= Every.TotalMilliseconds;
@@ -105,10 +105,10 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
                 return "";
 
             IBackupStore store =
-                BackupStores.Open(Options.PathOf(Options.Backups.To), BackupStores.DefaultTimeout, _stop.Token);
+                BackupStores.Open(Options.ResolvePath(Options.Backups.Destination), BackupStores.DefaultTimeout, _stop.Token);
             using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
             (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
-                line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(Options.Backups.Keep);
+                line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(Options.Backups.RetentionCount);
             logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name, contents.Size);
             return "";
         }
@@ -126,7 +126,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     /// <summary>The credentials that nodes use for each other.</summary>
     private NodeAccess Access()
     {
-        (string user, string password) = Options.NodeLogin ?? ("", "");
+        (string user, string password) = Options.PeerCredentials ?? ("", "");
         return new NodeAccess(user, password, Options.PeersUseTls ? TlsSettings.Load(Options).ClientTo : null);
     }
 

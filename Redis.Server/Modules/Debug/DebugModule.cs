@@ -12,7 +12,7 @@ internal sealed class DebugOptions(OptionTable table)
 {
     private readonly EnumOption<CommandAccess> _access = table
         .BeginBefore("enable-protected-configs", OptionSection.Security)
-        .Add(new EnumOption<CommandAccess>("enable-debug-command", CommandAccess.No, GeneralNames.CommandAccesses,
+        .Add(new EnumOption<CommandAccess>("enable-debug-command", CommandAccess.No, EnumNames.CommandAccesses,
             OptionFlags.Immutable, "Who may use DEBUG."));
 
     public CommandAccess Access => _access.Value;

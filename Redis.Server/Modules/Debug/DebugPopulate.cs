@@ -90,13 +90,13 @@ internal sealed class DebugPopulate
 
     private void Continue(ProposalFate fate)
     {
-        IApplyLoop application = _client.Services.Host.Application;
+        IApplyLoop application = _client.Services.Host.ApplyLoop;
         if (fate == ProposalFate.Committed && _next == _count)
         {
             application.Complete(_client.Requests, reply => reply.Ok());
         }
         else if (fate != ProposalFate.Committed
-            || !_client.Services.Host.Consensus.ProposePayload(NextEntry(), Continue))
+            || !_client.Services.Host.Consensus.ProposeAsLeader(NextEntry(), Continue))
         {
             application.Complete(_client.Requests, reply => reply.Error(Errors.NotCommitted));
         }

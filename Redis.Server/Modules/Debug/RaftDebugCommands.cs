@@ -128,7 +128,7 @@ internal static class RaftDebugCommands
     private static async Task CompactedAsync(ClientConnection client, Task<string?> taking)
     {
         string? failure = await taking.ConfigureAwait(false);
-        client.Services.Host.Application.Complete(client.Requests, reply =>
+        client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
         {
             if (failure is null)
                 reply.Ok();

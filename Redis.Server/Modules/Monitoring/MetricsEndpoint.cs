@@ -81,7 +81,7 @@ internal sealed class MetricsEndpoint(
                 using CancellationTokenSource timeout = new(RequestTimeout);
                 string request = await ReadRequestAsync(client, timeout.Token).ConfigureAwait(false);
                 (string method, string path) = ParseRequestLine(request);
-                (string status, HttpResource content) = protection.Refuses(client.RemoteEndPoint)
+                (string status, HttpResource content) = protection.Rejects(client.RemoteEndPoint)
                     ? ("403 Forbidden", Text(ProtectedModeError))
                     : await RouteAsync(method, path).ConfigureAwait(false);
                 byte[] response = [.. Headers(status, content), .. method == "HEAD" ? [] : content.Body];

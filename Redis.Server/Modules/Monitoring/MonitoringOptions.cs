@@ -3,15 +3,15 @@ namespace Redis.Server.Modules.Monitoring;
 /// <summary>Where the HTTP endpoint listens.</summary>
 internal sealed class MonitoringOptions(OptionTable table)
 {
-    private readonly IntegerOption _metricsPort = table.Begin(OptionSection.Diagnostics).Add(new IntegerOption(
-        "metrics-port", 0, 0, 65535, "", OptionFlags.Immutable | OptionFlags.Ours,
+    private readonly IntegerOption _metricsPort = table.BeginSection(OptionSection.Diagnostics).Add(new IntegerOption(
+        "metrics-port", 0, 0, 65535, "", OptionFlags.Immutable | OptionFlags.NotInRedis,
         "Port for Prometheus and for a page about the cluster; protected-mode applies to it. 0: none."));
 
     /// <summary>The port of the metrics endpoint; 0 disables it.</summary>
     public int MetricsPort => (int)_metricsPort.Value;
 
     private readonly WordsOption _metricsBind = table.Add(new WordsOption(
-        "metrics-bind", [], ' ', "addresses", OptionFlags.Immutable | OptionFlags.Ours,
+        "metrics-bind", [], ' ', "addresses", OptionFlags.Immutable | OptionFlags.NotInRedis,
         "Addresses for metrics-port, written as in bind; empty: those of bind."));
 
     /// <summary>The listen addresses of the metrics endpoint; if empty, those of bind are used.</summary>

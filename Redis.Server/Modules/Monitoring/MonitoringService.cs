@@ -14,7 +14,7 @@ internal sealed class MonitoringService : IModuleService
     public MonitoringService(ClientServices services)
     {
         _services = services;
-        _history = new ActivityHistory(services.ReplyTimes);
+        _history = new ActivityHistory(services.ReplyLatency);
         NodeMetrics.Publish(services);
         _prometheus = new PrometheusText(services.Metrics.Meter);
         MemberReportCache reports = new(services, slowLog => NodeReport.Of(services, _history, slowLog));
@@ -41,7 +41,7 @@ internal sealed class MonitoringService : IModuleService
     private void OnSampled()
     {
         _history.Sample(Environment.TickCount64, _services.Clients.Traffic.Requests);
-        _services.ReplyTimes.Ask();
+        _services.ReplyLatency.RequestSample();
     }
 
     /// <summary>RAFT.NODE REPORT: this node's <see cref="NodeReport"/> as JSON.</summary>
@@ -54,7 +54,7 @@ internal sealed class MonitoringService : IModuleService
         {
             byte[] report = JsonSerializer.SerializeToUtf8Bytes(
                 NodeReport.Of(_services, _history, slowLog), ReportJson.Default.NodeReport);
-            _services.Host.Application.Complete(client.Requests, late => late.BulkString(report));
+            _services.Host.ApplyLoop.Complete(client.Requests, late => late.BulkString(report));
         }, null);
         return false;
     }

@@ -27,7 +27,7 @@ internal static class NodeMetrics
     /// <summary>Seconds since the latest snapshot was written, or since startup if there is none.</summary>
     public static double SnapshotAge(ClientServices services)
     {
-        FileInfo file = new(services.Options.PathOf(services.Options.DbFileName));
+        FileInfo file = new(services.Options.ResolvePath(services.Options.DbFileName));
         return file.Exists && services.Host.LatestSnapshot.Size > 0
             ? (DateTime.UtcNow - file.LastWriteTimeUtc).TotalSeconds
             : (Platform.UnixMilliseconds - services.StartedAt) / 1000.0;
@@ -36,7 +36,7 @@ internal static class NodeMetrics
     private static void AddConsensus(ClientServices services, MetricRegistry metrics)
     {
         IConsensus consensus = services.Host.Consensus;
-        IApplyLoop applyLoop = services.Host.Application;
+        IApplyLoop applyLoop = services.Host.ApplyLoop;
         ReplicaCounters counters = consensus.Counters;
         metrics.Gauge("raft.role", "3 leader, 2 candidate, 1 pre-candidate, 0 follower, -1 not a member",
             () => RoleNumber(Status()?.Role));
@@ -92,7 +92,7 @@ internal static class NodeMetrics
             peer => peer.Silence.TotalSeconds);
         PerFollower("raft.peer.snapshot", "Fraction of a snapshot that a member has received; leader only",
             peer => peer.SnapshotSize is > 0 and long size ? (double)(peer.SnapshotReceived ?? 0) / size : 0);
-        PerLink("raft.peer.waiting.bytes", "Bytes queued for another node", link => link.Waiting);
+        PerLink("raft.peer.waiting.bytes", "Bytes queued for another node", link => link.QueuedBytes);
         PerLink("raft.peer.connected", "1 while connected to another node", link => link.IsConnected ? 1 : 0);
 
         void PerFollower(string name, string description, Func<PeerStatus, double> value) =>
@@ -143,8 +143,8 @@ internal static class NodeMetrics
         metrics.Gauge("raft.access.differs", "1 while another node has different users or passwords for clients",
             () => services.Access.Warning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
-            () => services.Tls.Terms.Select(
-                term => Labeled((term.End - DateTime.UtcNow).TotalSeconds, "option", term.Option)),
+            () => services.Tls.CertificateExpiries.Select(
+                term => Labeled((term.ExpiresAt - DateTime.UtcNow).TotalSeconds, "option", term.Option)),
             "s", "Seconds until a certificate of this node, or one in its chain, expires");
         metrics.Counter("redis.keys.expired", "Keys removed by expiry", () => services.Databases.ExpiredKeys);
     }

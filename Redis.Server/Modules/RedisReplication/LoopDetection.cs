@@ -16,14 +16,14 @@ internal static class LoopDetection
     /// <param name="clusterId">The sender's cluster id.</param>
     /// <param name="replicationId">The replication id of the sender's own feed; empty if it has none.</param>
     public static IReadOnlyList<string> Request(string clusterId, string replicationId) =>
-        ["REPLCONF", ByteText.Of(Option), $"{clusterId}:{replicationId}"];
+        ["REPLCONF", ByteText.Decode(Option), $"{clusterId}:{replicationId}"];
 
     public static bool IsLoop(string answer) => answer.StartsWith("-LOOP ", StringComparison.Ordinal);
 
     /// <summary>Whether the sender is this cluster, or the cluster that this one replicates from.</summary>
-    public static bool LeadsBack(ReadOnlySpan<byte> sender, string clusterId, FollowedSource? source)
+    public static bool LeadsBack(ReadOnlySpan<byte> sender, string clusterId, ReplicationSource? source)
     {
-        string[] parts = ByteText.Of(sender).Split(':', 2);
+        string[] parts = ByteText.Decode(sender).Split(':', 2);
         return parts[0] == clusterId
             || (parts is [_, { Length: > 0 } replicationId]
                 && DerivedReplicationId.AreSame(source?.ReplicationId ?? "", replicationId));

@@ -38,9 +38,9 @@ internal sealed class ReplicationOptions(OptionTable table)
 
     public long BacklogSize => _backlogSize.Value;
 
-    private readonly YesNoOption _filesHaveFieldTimes = table.Add(new YesNoOption(
-        "rdb-field-times", true, OptionFlags.Ours,
+    private readonly YesNoOption _rdbIncludesFieldExpiries = table.Add(new YesNoOption(
+        "rdb-field-times", true, OptionFlags.NotInRedis,
         "Let files of redis-cli --rdb say when hash fields expire. Where some do, only Redis 7.4 and later loads them."));
 
-    public bool FilesHaveFieldTimes => _filesHaveFieldTimes.Value;
+    public bool RdbIncludesFieldExpiries => _rdbIncludesFieldExpiries.Value;
 }

@@ -79,8 +79,8 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         if (state != SourceLinkState.Connected)
             InfoText.Fields(text, ("master_link_down_since_seconds", downSeconds));
 
-        if (source.Refusal.Length > 0)
-            InfoText.Fields(text, ("master_refusal", source.Refusal.ReplaceLineEndings(" ")));
+        if (source.StopReason.Length > 0)
+            InfoText.Fields(text, ("master_refusal", source.StopReason.ReplaceLineEndings(" ")));
 
         ReplicationInfo.WriteReplicaSettings(text);
     }

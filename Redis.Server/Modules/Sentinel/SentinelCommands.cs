@@ -52,7 +52,7 @@ internal static class SentinelCommands
             return;
         }
 
-        (string host, int port) = ClientPorts.PlaceOf(view.Master!.Address, client);
+        (string host, int port) = ClientPorts.EndpointOf(view.Master!.Address, client);
         reply.ArrayHeader(2);
         reply.BulkString(host);
         reply.BulkInteger(port);
@@ -73,7 +73,7 @@ internal static class SentinelCommands
         int others = view.Group.LeaderFirst.Count - 1;
         Write(reply,
         [
-            .. Instance(client, view, name, ClientPorts.PlaceOf(master.Address, client), master,
+            .. Instance(client, view, name, ClientPorts.EndpointOf(master.Address, client), master,
                 view.Group.Leader is null ? "s_down,o_down,master" : "master"),
             .. ReportedRoleFields("master"),
             ("config-epoch", view.Group.Term),
@@ -89,12 +89,12 @@ internal static class SentinelCommands
     {
         Raft.Core.Member master = view.Master!;
         Raft.Core.Member[] replicas = [.. view.Group.LeaderFirst.Where(member => member.Id != master.Id)];
-        (string masterHost, int masterPort) = ClientPorts.PlaceOf(master.Address, client);
+        (string masterHost, int masterPort) = ClientPorts.EndpointOf(master.Address, client);
         reply.ArrayHeader(replicas.Length);
         foreach (Raft.Core.Member replica in replicas)
         {
             bool isUp = view.IsReachable(replica);
-            (string host, int port) = ClientPorts.PlaceOf(replica.Address, client);
+            (string host, int port) = ClientPorts.EndpointOf(replica.Address, client);
             Write(reply,
             [
                 .. Instance(
@@ -106,7 +106,7 @@ internal static class SentinelCommands
                 ("master-host", masterHost),
                 ("master-port", masterPort),
                 ("slave-priority", 100),
-                ("slave-repl-offset", client.Services.Host.Application.AppliedIndex),
+                ("slave-repl-offset", client.Services.Host.ApplyLoop.AppliedIndex),
                 ("replica-announced", 1),
             ]);
         }
@@ -120,7 +120,7 @@ internal static class SentinelCommands
         foreach (Raft.Core.Member other in others)
         {
             (string, int) address = client.Session.ModulePort is SentinelPort
-                ? view.SentinelOf(other) : ClientPorts.PlaceOf(other.Address, client);
+                ? view.SentinelOf(other) : ClientPorts.EndpointOf(other.Address, client);
             Write(reply,
             [
                 .. Instance(client, view, view.Group.NameOf(other.Id), address, other,

@@ -8,11 +8,11 @@ internal sealed class SentinelModule : ServerModule
     public override void AddOptions(ServerOptions options)
     {
         _ = options.Sentinel;
-        options.Table.Pairs =
+        options.Table.Constraints =
         [
-            .. options.Table.Pairs,
-            OptionPairs.DistinctPorts(options.Table, "port", "sentinel-port"),
-            OptionPairs.DistinctPorts(options.Table, "tls-port", "sentinel-port"),
+            .. options.Table.Constraints,
+            OptionConstraints.DistinctPorts(options.Table, "port", "sentinel-port"),
+            OptionConstraints.DistinctPorts(options.Table, "tls-port", "sentinel-port"),
         ];
     }
 

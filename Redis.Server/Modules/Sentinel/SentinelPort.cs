@@ -47,7 +47,7 @@ internal sealed class SentinelPort(int number, CommandTable commands, SentinelVi
         int members = view.Group.LeaderFirst.Count;
         for (int i = 0; i < names.Count; i++)
         {
-            string address = HostPort.Plain(view.Master!.Address);
+            string address = HostPort.WithoutBrackets(view.Master!.Address);
             InfoText.Fields(text, ($"master{i}",
                 $"name={names[i]},status={status},address={address},slaves={members - 1},sentinels={members}"));
         }

@@ -28,12 +28,12 @@ internal sealed class SentinelService : IModuleService
     public void OnLeaderChanged(in RaftChange change)
     {
         bool isLeader = change.Role == RaftRole.Leader;
-        if (_hasPort && _wasLeader && !isLeader && !_services.Host.AnswersClients)
-            _services.Host.Application.Add(Work.Run(DisconnectClients));
+        if (_hasPort && _wasLeader && !isLeader && !_services.Host.ForwardsRequests)
+            _services.Host.ApplyLoop.Add(Work.Run(DisconnectClients));
 
         _wasLeader = isLeader;
         int leader = change.Leader;
-        _services.Host.Application.Add(Work.Run(() => _view.OnLeaderChanged(leader)));
+        _services.Host.ApplyLoop.Add(Work.Run(() => _view.OnLeaderChanged(leader)));
     }
 
     public void Dispose()
@@ -44,7 +44,7 @@ internal sealed class SentinelService : IModuleService
     private void OnMoved(ClientConnection client)
     {
         if (!_services.Options.Raft.FollowerProxy && _services.Topology is null)
-            client.Local.DismissWhenIdle();
+            client.Local.CloseWhenIdle();
     }
 
     /// <summary>Subscribers, operators and connections to the Sentinel port do not depend on the leader.</summary>
@@ -52,10 +52,10 @@ internal sealed class SentinelService : IModuleService
     {
         foreach (ClientConnection client in _services.Clients.All)
         {
-            bool stays = client.Session.ModulePort is not null || client.Local.Listens
+            bool stays = client.Session.ModulePort is not null || client.Local.ReceivesPushes
                 || client.Session.LastCommand.StartsWith("raft", StringComparison.Ordinal);
             if (!stays)
-                client.Local.Dismiss();
+                client.Local.CloseAfterPending();
         }
     }
 }

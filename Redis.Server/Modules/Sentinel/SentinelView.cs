@@ -114,17 +114,17 @@ internal sealed class SentinelView(
     /// <summary>Publishes on the client ports. Each subscriber gets the port that matches its use of TLS.</summary>
     private void PublishToClients(byte[] channel, Func<Func<Raft.Core.Member, string>, string> details)
     {
-        bool hasBoth = ClientPorts.HasBoth(options);
+        bool hasBoth = ClientPorts.HasPlainAndTls(options);
         foreach (bool withTls in hasBoth ? (bool[])[false, true] : [false])
         {
             byte[] message = Encoding.UTF8.GetBytes(details(member => Endpoint(member, withTls)));
-            channels.PublishNews(channel, message, hasBoth ? subscriber => subscriber.UsesTls == withTls : null);
+            channels.PublishServerEvent(channel, message, hasBoth ? subscriber => subscriber.UsesTls == withTls : null);
         }
     }
 
     private string Endpoint(Raft.Core.Member member, bool withTls)
     {
-        (string host, int port) = ClientPorts.PlaceOf(member.Address, options, withTls);
+        (string host, int port) = ClientPorts.EndpointOf(member.Address, options, withTls);
         return $"{host} {port}";
     }
 }

@@ -14,7 +14,7 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
 
     /// <summary>Clients of a sharded cluster expect redirections, as from Redis Cluster.</summary>
     public override void OnOptionsLoaded(ServerOptions options) =>
-        options.Raft.SuggestFollowerProxy(!options.Sharding.IsEnabled);
+        options.Raft.SetDefaultFollowerProxy(!options.Sharding.IsEnabled);
 
     public override void AddState(CommandContext context)
     {

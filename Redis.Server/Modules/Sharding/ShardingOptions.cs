@@ -3,7 +3,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>The module's rows of the option table.</summary>
 internal sealed class ShardingOptions(OptionTable table)
 {
-    private readonly YesNoOption _isEnabled = table.Begin(OptionSection.Raft).Add(new YesNoOption(
+    private readonly YesNoOption _isEnabled = table.BeginSection(OptionSection.Raft).Add(new YesNoOption(
         "raft.sharding", false, OptionFlags.None,
         "Share the hash slots with other groups: allows RAFT.SHARDGROUP, and the groups exchange their state."));
 
@@ -24,7 +24,7 @@ internal sealed class ShardingOptions(OptionTable table)
         "raft.scan-size", 1000, 1, int.MaxValue, "keys", OptionFlags.None,
         "Maximum number of keys that one RAFT.SCAN returns."));
 
-    private readonly EnumOption<MigrationFailure> _migrationDebug = table.Begin(OptionSection.Failures).Add(
+    private readonly EnumOption<MigrationFailure> _migrationDebug = table.BeginSection(OptionSection.Failures).Add(
         new EnumOption<MigrationFailure>("raft.migration-debug", MigrationFailure.None, MigrationFailures,
             OptionFlags.Hidden, "The step at which MIGRATE fails."));
 

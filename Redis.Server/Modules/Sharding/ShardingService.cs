@@ -21,13 +21,13 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         State = services.Context.Shards;
         Proposals = new ShardProposals(host.Consensus, host.Self, State);
         Clocks = new GroupClocks(() => host.NextEntryTime, services.Options.Raft, services.Logger);
-        Migration = new KeyMigration(host.Application, host.NodeClient, Proposals, State, services.Databases[0], Clocks,
+        Migration = new KeyMigration(host.ApplyLoop, host.NodeClient, Proposals, State, services.Databases[0], Clocks,
             services.Options, services.Logger);
         _proxy = new GroupProxy(new ProxyDialer(host.Dial, logger), host.Self.ForPeers, services.Options, State,
-            host.Application, host.ProxyCounters, logger);
+            host.ApplyLoop, host.ProxyCounters, logger);
         Finder = new GroupFinder(host.NodeClient, services.Options.Raft, State, Proposals);
         Metadata = new MetadataService(services, logger);
-        _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.Application,
+        _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.ApplyLoop,
             () => host.Consensus.LeaderAddress);
         _replies = new RelayedReplies(services.Context);
     }

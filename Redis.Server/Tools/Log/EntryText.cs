@@ -29,7 +29,7 @@ internal sealed class EntryText(string command, byte[] text)
         string? line;
         try
         {
-            line = DescribeRequest(new Envelope(NamedPayload.Names.Unwrap(payload)));
+            line = DescribeRequest(new Envelope(ProposalIdPayload.Names.Unwrap(payload)));
         }
         catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
             or IndexOutOfRangeException)
@@ -46,7 +46,7 @@ internal sealed class EntryText(string command, byte[] text)
     private static string KindOf(byte kind) => kind switch
     {
         EntryPayload.Tick => "(clock tick)",
-        EntryPayload.Unblock or EntryPayload.RunOver => "(blocked clients)",
+        EntryPayload.Unblock or EntryPayload.SessionEnded => "(blocked clients)",
         EntryPayload.Options => "(options)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
         EntryPayload.Version => "(group version)",

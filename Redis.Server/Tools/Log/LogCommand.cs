@@ -20,7 +20,7 @@ internal static class LogCommand
         Lazy<string?> text = syntax.Text("--grep", "text", "Only commands that contain this text, ignoring case.");
         return new(() => command.Value is "" || text.Value is ""
             ? throw syntax.Invalid("the text to search for is empty")
-            : new EntryText(command.Value ?? "", ByteText.Bytes(text.Value ?? "")));
+            : new EntryText(command.Value ?? "", ByteText.Encode(text.Value ?? "")));
     }
 
     private static void DefineVerify(SubcommandSyntax syntax)

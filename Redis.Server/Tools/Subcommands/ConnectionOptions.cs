@@ -40,7 +40,7 @@ internal static class ConnectionOptions
                 }
 
                 return new NodeAccess(
-                    user.Value ?? "", secret, tls.Value ? TlsSettings.OfTool(options, insecure.Value) : null)
+                    user.Value ?? "", secret, tls.Value ? TlsSettings.ForTool(options, insecure.Value) : null)
                 {
                     Arguments = arguments,
                 };

@@ -4,11 +4,11 @@ namespace Redis.Server.Engine.Scripting.Language;
 internal static class CalledCommands
 {
     // Globals through which a script could reach redis.call without naming it.
-    private static readonly HashSet<string> Detours = ["_G", "load", "loadstring"];
+    private static readonly HashSet<string> IndirectAccessGlobals = ["_G", "load", "loadstring"];
 
     /// <summary>Returns the command names as written in the script, or null if it might call any command.</summary>
     /// <param name="source">Source that is known to compile, decoded as Latin-1.</param>
-    public static IReadOnlyList<string>? In(string source)
+    public static IReadOnlyList<string>? Analyze(string source)
     {
         List<string> called = [];
         TokenReader tokens = new(new Lexer(source, ""));
@@ -16,7 +16,7 @@ internal static class CalledCommands
         {
             if (tokens.Current.Kind != TokenKind.Name)
                 continue;
-            if (Detours.Contains(tokens.Current.Text))
+            if (IndirectAccessGlobals.Contains(tokens.Current.Text))
                 return null;
             if (tokens.Current.Text is not ("redis" or "server"))
                 continue;

@@ -122,7 +122,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     }
 
     private static string Rename(string name) =>
-        name == "goto" ? Translator.OwnPrefix + "goto" : name.StartsWith(Translator.OwnPrefix, StringComparison.Ordinal)
+        name == "goto" ? Translator.GeneratedPrefix + "goto" : name.StartsWith(Translator.GeneratedPrefix, StringComparison.Ordinal)
             ? name + "_" : name;
 
     private string NameOperand()
@@ -204,7 +204,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             case TokenKind.Symbol when token.Text == "...":
                 if (!Scope.IsVariadic)
                     throw tokens.Error("cannot use '...' outside a vararg function");
-                Scope.UsesDots = true;
+                Scope.UsesVarargs = true;
                 Copy();
                 return new LuaOperand(OperandKind.Other, start);
             case TokenKind.Symbol when token.Text == "{":

@@ -12,13 +12,13 @@ internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
     public bool IsVariadic => isVariadic;
 
     /// <summary>Whether the body uses '...', in which case Lua 5.1 does not create the implicit 'arg' table.</summary>
-    public bool UsesDots { get; set; }
+    public bool UsesVarargs { get; set; }
 
     /// <summary>Whether the body refers to the implicit 'arg' table of Lua 5.1.</summary>
     public bool UsesArg { get; set; }
 
     /// <summary>The loop nesting depth at the current position.</summary>
-    public int Loops { get; set; }
+    public int LoopDepth { get; set; }
 
     /// <summary>Opens a block and returns the mark to pass to <see cref="CloseBlock"/>.</summary>
     public int OpenBlock() => _locals.Count;

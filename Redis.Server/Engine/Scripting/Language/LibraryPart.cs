@@ -8,7 +8,7 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// </summary>
 internal sealed class LibraryPart
 {
-    private static readonly HashSet<string> Beginnings =
+    private static readonly HashSet<string> StatementKeywords =
         ["local", "if", "while", "do", "for", "repeat", "function", "return", "break"];
 
     private readonly string _source;
@@ -37,12 +37,12 @@ internal sealed class LibraryPart
     public static string? Of(string source, string function)
     {
         LibraryPart part = new(source);
-        part.Divide();
-        return part.HidesLibrary() ? null : part.Without(part.Unneeded(function));
+        part.SplitStatements();
+        return part.ShadowsRedisTable() ? null : part.Without(part.Unneeded(function));
     }
 
     /// <summary>Splits the source into top-level statements, and pairs opening and closing tokens.</summary>
-    private void Divide()
+    private void SplitStatements()
     {
         Stack<int> open = new();
         int start = 0;
@@ -50,7 +50,7 @@ internal sealed class LibraryPart
         {
             LuaToken token = _tokens[i];
             if (open.Count == 0 && i > start && EndsOperand(i - 1)
-                && (token.Kind == TokenKind.Name || (token.Kind == TokenKind.Symbol && Beginnings.Contains(token.Text))))
+                && (token.Kind == TokenKind.Name || (token.Kind == TokenKind.Symbol && StatementKeywords.Contains(token.Text))))
             {
                 _statements.Add(Classify(start, i));
                 start = i;
@@ -95,7 +95,7 @@ internal sealed class LibraryPart
             return ClosesAt(first + 1, last) ? _tokens[first + 2].Text : null;
         if (Is(first, "local"))
         {
-            return last == first + 1 || (Is(first + 2, "=") && IsNew(first + 3, last)) ? _tokens[first + 1].Text : null;
+            return last == first + 1 || (Is(first + 2, "=") && IsUnaliased(first + 3, last)) ? _tokens[first + 1].Text : null;
         }
 
         if (Is(first, "function"))
@@ -104,8 +104,8 @@ internal sealed class LibraryPart
             return isPlain && ClosesAt(first, last) ? _tokens[first + 1].Text : null;
         }
 
-        bool isDefinition = (Is(first + 1, "=") && IsNew(first + 2, last))
-            || (Is(first + 1, ".") && Is(first + 3, "=") && IsPlain(first + 4, last));
+        bool isDefinition = (Is(first + 1, "=") && IsUnaliased(first + 2, last))
+            || (Is(first + 1, ".") && Is(first + 3, "=") && IsCallFree(first + 4, last));
         return isDefinition ? _tokens[first].Text : null;
     }
 
@@ -114,7 +114,7 @@ internal sealed class LibraryPart
     /// </summary>
     private string? RegisteredBy(int first, int last)
     {
-        if (last < first + 4 || !IsLibrary(first) || !Is(first + 1, ".") || _tokens[first + 2].Text != "register_function")
+        if (last < first + 4 || !IsRedisTable(first) || !Is(first + 1, ".") || _tokens[first + 2].Text != "register_function")
             return null;
         int at = first + 3;
         if (Is(at, "(") && ClosesAt(at, last))
@@ -122,10 +122,10 @@ internal sealed class LibraryPart
             at++;
             last--;
             if (_tokens[at].Kind == TokenKind.String)
-                return Is(at + 1, ",") && IsPlain(at + 2, last) ? _tokens[at].Value : null;
+                return Is(at + 1, ",") && IsCallFree(at + 2, last) ? _tokens[at].Value : null;
         }
 
-        return Is(at, "{") && ClosesAt(at, last) && IsPlain(at, last) ? NameIn(at, last) : null;
+        return Is(at, "{") && ClosesAt(at, last) && IsCallFree(at, last) ? NameIn(at, last) : null;
     }
 
     /// <summary>Returns the "function_name" field of a table constructor if it is a single string literal.</summary>
@@ -154,11 +154,11 @@ internal sealed class LibraryPart
     }
 
     /// <summary>Whether the expression yields a constant or a new object, which no other variable can alias.</summary>
-    private bool IsNew(int first, int last)
+    private bool IsUnaliased(int first, int last)
     {
         if (Is(first, "function"))
             return ClosesAt(first, last);
-        if (!IsPlain(first, last))
+        if (!IsCallFree(first, last))
             return false;
         if (Is(first, "{") && ClosesAt(first, last))
             return true;
@@ -172,7 +172,7 @@ internal sealed class LibraryPart
     }
 
     /// <summary>Whether the expression contains no function call.</summary>
-    private bool IsPlain(int first, int last)
+    private bool IsCallFree(int first, int last)
     {
         for (int i = first; i <= last; i++)
         {
@@ -191,7 +191,7 @@ internal sealed class LibraryPart
     }
 
     /// <summary>Whether a top-level variable shadows "redis" or "server", which defeats the analysis.</summary>
-    private bool HidesLibrary()
+    private bool ShadowsRedisTable()
     {
         foreach (Statement statement in _statements)
         {
@@ -201,7 +201,7 @@ internal sealed class LibraryPart
                 continue;
             for (int i = statement.Start + 1; i < statement.End && !Is(i, "="); i++)
             {
-                if (IsLibrary(i))
+                if (IsRedisTable(i))
                     return true;
             }
         }
@@ -254,7 +254,7 @@ internal sealed class LibraryPart
 
     private bool Is(int token, string symbol) => token < _tokens.Count && _tokens[token].Is(symbol);
 
-    private bool IsLibrary(int token) => _tokens[token] is { Kind: TokenKind.Name, Text: "redis" or "server" };
+    private bool IsRedisTable(int token) => _tokens[token] is { Kind: TokenKind.Name, Text: "redis" or "server" };
 
     private bool ClosesAt(int opening, int closing) => _closings.GetValueOrDefault(opening, -1) == closing;
 

@@ -9,24 +9,24 @@ internal sealed class Translator
     /// <summary>
     /// The prefix of generated names. Script names with this prefix get a trailing underscore to avoid collisions.
     /// </summary>
-    public const string OwnPrefix = "_ENV";
+    public const string GeneratedPrefix = "_ENV";
 
     /// <summary>The helper that formats a numeric operand of '..' as Lua 5.1 does.</summary>
-    public const string ConcatFunction = OwnPrefix + "c";
+    public const string ConcatFunction = GeneratedPrefix + "c";
 
     /// <summary>The helper that converts a string bound of a numeric 'for' to a number.</summary>
-    public const string BoundFunction = OwnPrefix + "n";
+    public const string BoundFunction = GeneratedPrefix + "n";
 
     /// <summary>The helper that computes '%' as Lua 5.1 does.</summary>
-    public const string ModuloFunction = OwnPrefix + "m";
+    public const string ModuloFunction = GeneratedPrefix + "m";
 
     /// <summary>The helper that computes '^' without the platform's C library.</summary>
-    public const string PowerFunction = OwnPrefix + "p";
+    public const string PowerFunction = GeneratedPrefix + "p";
 
     /// <summary>The identity helper, which is wrapped around a call to prevent a tail call.</summary>
-    public const string ReturnFunction = OwnPrefix + "r";
+    public const string ReturnFunction = GeneratedPrefix + "r";
 
-    private const string ArgTable = $"local arg={OwnPrefix}a(...);";
+    private const string ArgTable = $"local arg={GeneratedPrefix}a(...);";
 
     private readonly Expressions _expressions;
 
@@ -51,7 +51,7 @@ internal sealed class Translator
     {
         Translator translator = new(source, chunk, isPortable);
         Emitter output = translator.Output;
-        output.Append($"local {ConcatFunction},{BoundFunction},{OwnPrefix}a,{ReturnFunction},{ModuloFunction}");
+        output.Append($"local {ConcatFunction},{BoundFunction},{GeneratedPrefix}a,{ReturnFunction},{ModuloFunction}");
         output.Append($"{(isPortable ? "," + PowerFunction : "")}=... return function(...)");
         translator.Block(new FunctionScope(null, isVariadic: true));
         if (translator.Tokens.Current.Kind != TokenKind.End)
@@ -91,7 +91,7 @@ internal sealed class Translator
         FunctionScope scope = new(Scope, isVariadic);
         names.ForEach(scope.Declare);
         Block(scope);
-        if (isVariadic && scope is { UsesArg: true, UsesDots: false })
+        if (isVariadic && scope is { UsesArg: true, UsesVarargs: false })
             Output.InsertAt(bodyAt, ArgTable);
         TakeClosing("end", "function", line);
         Tokens.Leave();
@@ -114,9 +114,9 @@ internal sealed class Translator
 
     private void Loop()
     {
-        Scope.Loops++;
+        Scope.LoopDepth++;
         Block();
-        Scope.Loops--;
+        Scope.LoopDepth--;
     }
 
     private void Statements()
@@ -175,7 +175,7 @@ internal sealed class Translator
                 return true;
             case "break":
                 Copy();
-                return Scope.Loops > 0 ? true : throw Tokens.Error("no loop to break");
+                return Scope.LoopDepth > 0 ? true : throw Tokens.Error("no loop to break");
             default:
                 ExpressionStatement();
                 return false;
@@ -249,9 +249,9 @@ internal sealed class Translator
     {
         Copy();
         int mark = Scope.OpenBlock();
-        Scope.Loops++;
+        Scope.LoopDepth++;
         Statements();
-        Scope.Loops--;
+        Scope.LoopDepth--;
         TakeClosing("until", "repeat", line);
         _expressions.Parse();
         Scope.CloseBlock(mark);

@@ -7,7 +7,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>Implements cjson.decode, compatible with Redis's lua-cjson 2.1.0, including its error messages.</summary>
 internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options)
 {
-    private readonly ResultText _text = new(machine);
+    private readonly ResultBuffer _text = new(machine);
     private byte* _json;
     private int _length;
     private int _position;
@@ -39,7 +39,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
         ReadOnlySpan<byte> json = LuaArguments.Text(lua, 1, "decode");
         if (json.Length >= 2 && (json[0] == 0 || json[1] == 0))
             throw new LuaErrorException("JSON parser does not support UTF-16 or UTF-32");
-        machine.Spend(lua, json.Length / 4);
+        machine.Charge(lua, json.Length / 4);
         fixed (byte* start = json)
         {
             _json = start;
@@ -133,7 +133,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
         Descend(lua, depth);
         if (options.MarksDecodedArrays)
         {
-            lua.PushKept(options.ArrayMetatable);
+            lua.PushReference(options.ArrayMetatable);
             lua.SetMetatable(-2);
         }
 

@@ -6,7 +6,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>Implements cjson.encode, compatible with Redis's lua-cjson 2.1.0.</summary>
 internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 {
-    private readonly ResultText _output = new(machine);
+    private readonly ResultBuffer _output = new(machine);
 
     public int Encode(LuaThread lua)
     {
@@ -14,7 +14,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             throw LuaErrorException.Argument(1, "encode", "expected 1 argument");
         _output.Clear();
         Append(lua, 0);
-        machine.Spend(lua, _output.Length / 16);
+        machine.Charge(lua, _output.Length / 16);
         _output.MoveTo(lua);
         return 1;
     }
@@ -55,7 +55,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         if (depth > options.EncodeMaxDepth || !lua.TryReserve(3))
             throw new LuaErrorException($"Cannot serialise, excessive nesting ({depth})");
         LuaArguments.ChargeTable(machine, lua, _output.Length);
-        bool isMarked = options.KnowsMarkedArrays && IsMarkedAsArray(lua);
+        bool isMarked = options.SupportsArrayMetatable && IsMarkedAsArray(lua);
         long length = isMarked ? lua.RawLength(-1) : ArrayLength(lua);
         if (isMarked)
             machine.CheckResult(length); // a sparse table's length can far exceed its element count

@@ -27,7 +27,7 @@ internal sealed class JsonOptions
     public bool MarksDecodedArrays { get; set; }
 
     /// <summary>Whether a table is an array if its metatable has __is_cjson_array. Set by the group version.</summary>
-    public bool KnowsMarkedArrays { get; set; }
+    public bool SupportsArrayMetatable { get; set; }
 
     /// <summary>The Lua registry reference of the metatable that marks decoded arrays.</summary>
     public int ArrayMetatable { get; set; }

@@ -25,7 +25,7 @@ internal static class LuaArguments
     public static void ChargeTable(LuaMachine machine, LuaThread lua, int written)
     {
         const int Cost = 20, Largest = 512 << 20;
-        if (!machine.Spend(lua, Cost) || written > Largest)
+        if (!machine.Charge(lua, Cost) || written > Largest)
             throw new LuaErrorException("the result is too large");
     }
 

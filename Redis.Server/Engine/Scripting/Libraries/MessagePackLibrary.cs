@@ -8,7 +8,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxNesting = 16;
 
-    private readonly ResultText _output = new(machine);
+    private readonly ResultBuffer _output = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("pack", Pack), ("unpack", lua => Unpack(lua, "unpack", int.MaxValue, 0, isAll: true)),
@@ -28,7 +28,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
             lua.Pop();
         }
 
-        machine.Spend(lua, _output.Length / 16);
+        machine.Charge(lua, _output.Length / 16);
         _output.MoveTo(lua);
         return 1;
     }
@@ -207,7 +207,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
             throw new LuaErrorException($"Invalid request to unpack with offset of {offset} and limit of {data.Length}.");
         if (offset > data.Length)
             throw new LuaErrorException($"Start offset {offset} greater than input length {data.Length}.");
-        machine.Spend(lua, data.Length / 4);
+        machine.Charge(lua, data.Length / 4);
         int position = (int)offset, count = 0;
         for (; position < data.Length && (isAll || count < limit); count++)
         {

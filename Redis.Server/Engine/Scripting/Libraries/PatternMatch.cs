@@ -19,8 +19,8 @@ internal ref struct PatternMatch
     private readonly LuaThread _lua;
     private CaptureList _captures;
     private int _depth;
-    private int _unpaid;
-    private bool _isOver;
+    private int _unchargedSteps;
+    private bool _isAborted;
 
     [System.Runtime.CompilerServices.InlineArray(MaxCaptures)]
     private struct CaptureList
@@ -38,7 +38,7 @@ internal ref struct PatternMatch
     }
 
     /// <summary>Whether the script has reached its instruction limit, so that matching should be abandoned.</summary>
-    public readonly bool IsOver => _isOver;
+    public readonly bool IsAborted => _isAborted;
 
     /// <summary>The number of captures in the last match.</summary>
     public int Count { get; private set; }
@@ -81,7 +81,7 @@ internal ref struct PatternMatch
     {
         while (true)
         {
-            if (!Pay())
+            if (!TryChargeStep())
                 return -1;
             if (p == _pattern.Length)
                 return s;
@@ -147,13 +147,13 @@ internal ref struct PatternMatch
         }
     }
 
-    private bool Pay()
+    private bool TryChargeStep()
     {
-        if (_isOver || ++_unpaid < 256)
-            return !_isOver;
-        _unpaid = 0;
-        _isOver = !_machine.Spend(_lua, 256);
-        return !_isOver;
+        if (_isAborted || ++_unchargedSteps < 256)
+            return !_isAborted;
+        _unchargedSteps = 0;
+        _isAborted = !_machine.Charge(_lua, 256);
+        return !_isAborted;
     }
 
     private int MaxExpand(int s, int p, int classEnd)
@@ -161,10 +161,10 @@ internal ref struct PatternMatch
         int count = 0;
         while (s + count < _text.Length && MatchSingle(_text[s + count], p, classEnd))
             count++;
-        _unpaid += count / 16;
+        _unchargedSteps += count / 16;
         for (; count >= 0; count--)
         {
-            if (!Pay())
+            if (!TryChargeStep())
                 return -1;
             if (Match(s + count, classEnd + 1) is >= 0 and int end)
                 return end;
@@ -175,7 +175,7 @@ internal ref struct PatternMatch
 
     private int MinExpand(int s, int p, int classEnd)
     {
-        while (Pay())
+        while (TryChargeStep())
         {
             if (Match(s, classEnd + 1) is >= 0 and int end)
                 return end;

@@ -13,8 +13,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
     private const int SpareBytes = 64;
 
-    private readonly RespWriter _frame = new() { MayGrowTo = length => length - SpareBytes <= machine.LongestResult };
-    private readonly RespWriter _reply = new() { MayGrowTo = length => length - SpareBytes <= machine.LongestResult };
+    private readonly RespWriter _frame = new() { MayGrowTo = length => length - SpareBytes <= machine.MaxResultLength };
+    private readonly RespWriter _reply = new() { MayGrowTo = length => length - SpareBytes <= machine.MaxResultLength };
     private ArgRange[] _ranges = new ArgRange[16];
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
@@ -35,7 +35,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         Run = run;
         Version = 2;
-        _frame.IsExpendable = _reply.IsExpendable = !context.IsApplying;
+        _frame.CanBeDropped = _reply.CanBeDropped = !context.IsApplying;
     }
 
     public void Dispose()
@@ -51,12 +51,12 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, problem, raises);
         CommandArgs args = new(_frame.Written, _ranges.AsSpan(0, lua.Top));
         _reply.Clear();
-        if (Refusal(args, out Command? command) is { } refusal)
+        if (ValidateCall(args, out Command? command) is { } refusal)
         {
-            context.CallMeter?.Refused(command, Encoding.Latin1.GetBytes(refusal));
+            context.CallMeter?.OnRejected(command, Encoding.Latin1.GetBytes(refusal));
             lua.Top = 0;
             if (raises)
-                lua.PushPointer(machine.FailureMark);
+                lua.PushPointer(machine.ErrorSentinel);
             ReplyToLua.PushError(lua, Encoding.Latin1.GetBytes(refusal));
             return raises ? 2 : 1;
         }
@@ -64,16 +64,16 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         lua.Top = 0;
         Execute(command!, args);
         bool isTooLong = IsTooLong(_reply);
-        machine.Spend(lua, CallCost + (isTooLong ? machine.LongestResult : _reply.Length) / 16);
+        machine.Charge(lua, CallCost + (isTooLong ? machine.MaxResultLength : _reply.Length) / 16);
         if (isTooLong)
         {
             _reply.Clear();
-            return Fail(lua, $"the reply to '{command!.Name}' is longer than the {machine.LongestResult} bytes that the script may hold", raises);
+            return Fail(lua, $"the reply to '{command!.Name}' is longer than the {machine.MaxResultLength} bytes that the script may hold", raises);
         }
 
         bool isError = _reply.Written[0] == '-';
         if (raises && isError)
-            lua.PushPointer(machine.FailureMark);
+            lua.PushPointer(machine.ErrorSentinel);
         new ReplyToLua(lua, _reply.Written).Push();
         return raises && isError ? 2 : 1;
     }
@@ -82,21 +82,21 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         RespWriter outer = context.Reply;
         _reply.Version = Version;
-        _reply.Speaks70 = context.Version < GroupVersion.Streams;
-        _reply.HasFewestDigits = context.Version < GroupVersion.Redis88;
+        _reply.UsesRedis70Format = context.Version < GroupVersion.Streams;
+        _reply.UsesShortestDigits = context.Version < GroupVersion.Redis88;
         context.Reply = _reply;
         context.RepliesToScript = true;
         long started = context.CallMeter?.Now ?? 0;
         try
         {
             if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= GroupVersion.AgreedLocalReplies)
-                RunAndAgree(command, args);
+                RunWithAgreedReply(command, args);
             else if (command.Handler is not null)
                 context.Run(command, args);
-            else if (PlainCommands.Has(command))
-                PlainCommands.Run(command, args, context);
+            else if (KeylessCommands.Has(command))
+                KeylessCommands.Run(command, args, context);
             else
-                AskNode(context.Scripts.NodeAnswers(command)!, args);
+                RunNodeLocal(context.Scripts.NodeLocalHandlers(command)!, args);
         }
         finally
         {
@@ -106,7 +106,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
         try
         {
-            Tell(command, args, started);
+            NotifyObservers(command, args, started);
         }
         catch (Exception exception)
         {
@@ -114,14 +114,14 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         }
     }
 
-    private void AskNode(NodeAnswer answer, CommandArgs args)
+    private void RunNodeLocal(NodeLocalHandler answer, CommandArgs args)
     {
         using RespWriter own = new() { Version = Version };
         answer(args, own);
         ReplyAgreed(own);
     }
 
-    private void RunAndAgree(Command command, CommandArgs args)
+    private void RunWithAgreedReply(Command command, CommandArgs args)
     {
         using RespWriter own = new() { Version = Version };
         context.Reply = own;
@@ -132,7 +132,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
     private void ReplyAgreed(RespWriter own)
     {
-        if (context.Scripts.Watch.Agree(own.Written.ToArray()) is { } agreed)
+        if (context.Scripts.Monitor.GetAgreedReply(own.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
             _reply.Error("ERR this node gets a snapshot instead"u8); // the script is abandoned
@@ -141,17 +141,17 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>
     /// Reports a completed call to this node's observers: key tracking, MONITOR and command statistics.
     /// </summary>
-    private void Tell(Command command, CommandArgs args, long started)
+    private void NotifyObservers(Command command, CommandArgs args, long started)
     {
-        if (command.Has(CommandFlags.ReadOnly) && !context.IsRunAgain)
+        if (command.Has(CommandFlags.ReadOnly) && !context.WillRunAgain)
             context.ScriptReads?.Invoke(command, args);
 
-        context.CallWitness?.Called(command, args, context.Keyspace.Number);
-        context.CallMeter?.Ran(command, args, started, _reply.Written);
+        context.CallObserver?.OnCalled(command, args, context.Keyspace.Number);
+        context.CallMeter?.OnExecuted(command, args, started, _reply.Written);
     }
 
     /// <summary>Looks up the command. Returns the error if the script may not call it, or null if it may.</summary>
-    private string? Refusal(CommandArgs args, out Command? command)
+    private string? ValidateCall(CommandArgs args, out Command? command)
     {
         command = context.Table.Find(args[0]);
         if (command is { Subcommands.Count: > 0 } && args.Count > 1)
@@ -162,9 +162,9 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return "ERR Wrong number of args calling Redis command from script";
         bool isForScripts = !command.Has(CommandFlags.NoScript)
             && (context.Version >= command.InScriptsSince || context.Options.ScriptsMayBlock);
-        if (!isForScripts || (command.Handler == null && !PlainCommands.Has(command) && !IsAboutNode(command)))
+        if (!isForScripts || (command.Handler == null && !KeylessCommands.Has(command) && !IsNodeLocal(command)))
             return "ERR This Redis command is not allowed from script";
-        if (context.Caller?.WhyNot(command, args, context.Witness) is { } forbidden)
+        if (context.Caller?.CheckScriptCall(command, args, context.DenialObserver) is { } forbidden)
             return $"ERR {forbidden}";
         if (context.Slots?.RefusalInScript(command, args) is { } elsewhere)
             return elsewhere;
@@ -181,8 +181,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         return null;
     }
 
-    private bool IsAboutNode(Command command) =>
-        context.Version >= GroupVersion.NodeAnswers && context.Scripts.NodeAnswers(command) is not null;
+    private bool IsNodeLocal(Command command) =>
+        context.Version >= GroupVersion.ScriptNodeQueries && context.Scripts.NodeLocalHandlers(command) is not null;
 
     /// <summary>Encodes the Lua arguments as a RESP request, as if a client had sent it.</summary>
     private bool TryReadArguments(LuaThread lua, out string problem)
@@ -211,7 +211,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
         if (problem.Length == 0 && IsTooLong(_frame))
         {
-            problem = $"the arguments are longer than the {machine.LongestResult} bytes that the script may hold";
+            problem = $"the arguments are longer than the {machine.MaxResultLength} bytes that the script may hold";
             _frame.Clear();
         }
 
@@ -222,7 +222,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// Whether the written data exceeds the script's size limit. IsCutOff alone is not deterministic, because it
     /// depends on the capacity of the writer's current buffer.
     /// </summary>
-    private bool IsTooLong(RespWriter written) => written.IsCutOff || written.Length > machine.LongestResult;
+    private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > machine.MaxResultLength;
 
     private void Append(int index, ReadOnlySpan<byte> text)
     {
@@ -243,7 +243,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         lua.Top = 0;
         if (raises)
-            lua.PushPointer(machine.FailureMark);
+            lua.PushPointer(machine.ErrorSentinel);
         lua.NewTable(0, 1);
         lua.Push("ERR " + problem);
         lua.SetField(-2, "err"u8);
@@ -256,8 +256,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, "wrong number of arguments");
         ReadOnlySpan<byte> text = lua.TypeOf(1) is LuaType.String or LuaType.Number
             ? LuaArguments.Text(lua, 1, "sha1hex") : default;
-        machine.Spend(lua, text.Length / 4);
-        lua.Push(ScriptCache.NameOf(text));
+        machine.Charge(lua, text.Length / 4);
+        lua.Push(ScriptCache.ComputeDigest(text));
         return 1;
     }
 
@@ -279,7 +279,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             text.AddRange(LuaArguments.Text(lua, i, "log"));
         }
 
-        log((int)level, Encoding.UTF8.GetString(LuaToReply.BeforeZero(CollectionsMarshal.AsSpan(text))));
+        log((int)level, Encoding.UTF8.GetString(LuaToReply.TruncateAtNul(CollectionsMarshal.AsSpan(text))));
         return 0;
     }
 
@@ -320,7 +320,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         if (command == null || command.Since > context.Version)
             return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
         // This is only a query, so a denial is not recorded in ACL LOG.
-        lua.Push(context.Caller?.May(command, args) != false);
+        lua.Push(context.Caller?.CanRun(command, args) != false);
         return 1;
     }
 }

@@ -8,9 +8,9 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 internal sealed class StringLibrary(LuaMachine machine)
 {
     // The default of proto-max-bulk-len, which also limits the strings that commands produce.
-    private const long LongestText = 512L << 20;
+    private const long MaxStringLength = 512L << 20;
 
-    private readonly ResultText _result = new(machine);
+    private readonly ResultBuffer _result = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("find", lua => Find(lua, isFind: true)), ("match", lua => Find(lua, isFind: false)), ("match_at", MatchAt),
@@ -29,7 +29,7 @@ internal sealed class StringLibrary(LuaMachine machine)
             init = text.Length; // Lua 5.1 clamps the start position
         if (isFind && (lua.IsTrue(4) || pattern.IndexOfAny(Specials) < 0))
         {
-            machine.Spend(lua, (text.Length - init) / 16);
+            machine.Charge(lua, (text.Length - init) / 16);
             int at = text[(int)init..].IndexOf(pattern);
             if (at < 0)
                 return PushNil(lua);
@@ -56,7 +56,7 @@ internal sealed class StringLibrary(LuaMachine machine)
                 return results + PushCaptures(lua, match, text, start, end, isWholeCounted: !isFind);
             }
 
-            if (isAnchored || match.IsOver)
+            if (isAnchored || match.IsAborted)
                 break;
         }
 
@@ -83,7 +83,7 @@ internal sealed class StringLibrary(LuaMachine machine)
                 return 3 + PushCaptures(lua, match, text, start, end, isWholeCounted: true);
             }
 
-            if (isAnchored || match.IsOver)
+            if (isAnchored || match.IsAborted)
                 break;
         }
 
@@ -118,7 +118,7 @@ internal sealed class StringLibrary(LuaMachine machine)
                 _result.Write(text.Slice(start++, 1));
             else
                 break;
-            if (isAnchored || match.IsOver)
+            if (isAnchored || match.IsAborted)
                 break;
         }
 
@@ -158,7 +158,7 @@ internal sealed class StringLibrary(LuaMachine machine)
                     _result.Write(text.Slice(from, length));
             }
 
-            if (_result.Length > LongestText)
+            if (_result.Length > MaxStringLength)
                 throw new LuaErrorException("resulting string too large");
         }
     }
@@ -173,11 +173,11 @@ internal sealed class StringLibrary(LuaMachine machine)
             return 1;
         }
 
-        if (count > LongestText / text.Length)
+        if (count > MaxStringLength / text.Length)
             throw new LuaErrorException("resulting string too large");
         int length = (int)(count * text.Length);
         machine.CheckResult(length);
-        machine.Spend(lua, length / 16);
+        machine.Charge(lua, length / 16);
         byte[] result = BufferPool.Rent(length);
         for (int at = 0; at < length; at += text.Length)
             text.CopyTo(result.AsSpan(at));

@@ -8,7 +8,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     private const int MaxIntegerSize = 32;
     private const int MaxAlign = 8;
 
-    private readonly ResultText _output = new(machine);
+    private readonly ResultBuffer _output = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("pack", Pack), ("unpack", Unpack), ("size", Size)];

@@ -15,7 +15,7 @@ namespace Redis.Server.Engine.Scripting.Lua;
 internal static unsafe class HashSeed
 {
     /// <summary>The offset of l_G in lua_State, after next, tt, marked, status, allowhook, nci and top.</summary>
-    private const int GlobalStateAt = 24;
+    private const int GlobalStateOffset = 24;
 
     [StructLayout(LayoutKind.Sequential)]
     private struct GlobalState
@@ -47,9 +47,9 @@ internal static unsafe class HashSeed
 
     /// <summary>Sets the seed and rehashes the interned strings. Call before creating any other string.</summary>
     /// <exception cref="PlatformNotSupportedException">The state does not have the expected layout.</exception>
-    public static void Fix(nint state, nint allocate, nint allocateData)
+    public static void SetToZero(nint state, nint allocate, nint allocateData)
     {
-        GlobalState* global = *(GlobalState**)(state + GlobalStateAt);
+        GlobalState* global = *(GlobalState**)(state + GlobalStateOffset);
         if (sizeof(nint) != 8 || global == null || global->Allocate != allocate || global->AllocateData != allocateData
             || !int.IsPow2(global->BucketCount) || global->StringCount is < 20 or > 1000)
         {

@@ -30,11 +30,11 @@ internal static unsafe class LuaActivation
     }
 
     /// <summary>Returns the chunk name and current line. The line is -1 in a C function.</summary>
-    public static LuaPlace Read(byte* activation)
+    public static LuaLocation Read(byte* activation)
     {
         Layout* layout = (Layout*)activation;
         string source = Marshal.PtrToStringUTF8((nint)layout->Source, (int)layout->SourceLength);
-        return new LuaPlace(source, Marshal.PtrToStringUTF8((nint)(&layout->ShortSource)) ?? "", layout->CurrentLine,
+        return new LuaLocation(source, Marshal.PtrToStringUTF8((nint)(&layout->ShortSource)) ?? "", layout->CurrentLine,
             false, null);
     }
 
@@ -48,8 +48,8 @@ internal static unsafe class LuaActivation
 
 /// <summary>A source location in a script, and the call made there.</summary>
 /// <param name="Source">The chunk name, including its '@' or '=' prefix.</param>
-/// <param name="Shown">The chunk name as it appears in error messages.</param>
+/// <param name="ShortSource">The chunk name as it appears in error messages.</param>
 /// <param name="Line">The line number.</param>
 /// <param name="IsMethodCall">Whether the call used method syntax, object:function().</param>
 /// <param name="CalledName">The name of the called function, or null if a tail call has replaced its frame.</param>
-internal readonly record struct LuaPlace(string Source, string Shown, int Line, bool IsMethodCall, string? CalledName);
+internal readonly record struct LuaLocation(string Source, string ShortSource, int Line, bool IsMethodCall, string? CalledName);

@@ -21,7 +21,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     private const nuint Thread = 8;
 
     // The allocation size of a 40-byte string with its header. Lua interns strings up to this size.
-    private const nuint LongestShortString = 65;
+    private const nuint MaxShortStringSize = 65;
 
     /// <summary>From this size on, a script pauses before allocating a string, not at the next count hook.</summary>
     private const nuint LargeString = 1 << 20;
@@ -75,13 +75,13 @@ internal sealed unsafe class LuaHeap : IDisposable
     }
 
     /// <summary>The size of the large string allocation that is awaiting a verdict, or 0.</summary>
-    public long Wanted => _state->Wanted;
+    public long PendingBytes => _state->Wanted;
 
     /// <summary>
     /// Whether an allocation may be refused. True only while Lua code runs, because the resulting Lua error must not
     /// unwind through managed frames.
     /// </summary>
-    public bool IsGuarded
+    public bool CanRefuse
     {
         get => _state->IsGuarded != 0;
         set => _state->IsGuarded = value ? 1 : 0;
@@ -97,16 +97,16 @@ internal sealed unsafe class LuaHeap : IDisposable
     }
 
     /// <summary>Stops placing new objects in the script's <see cref="ObjectSpace"/>.</summary>
-    public void EndScript() => _objects?.IsOpen = false;
+    public void EndScript() => _objects?.IsActive = false;
 
     /// <summary>Called before a large string is allocated. Returns whether the script is due to pause.</summary>
-    public Func<bool> HasToAsk { get; set; } = () => false;
+    public Func<bool> IsPauseDue { get; set; } = () => false;
 
     /// <summary>Pauses the script for a verdict. Returns false to refuse the allocation.</summary>
-    public Func<bool> Ask { get; set; } = () => true;
+    public Func<bool> RequestAllocation { get; set; } = () => true;
 
     /// <summary>Returns whether the script exceeds its memory limit, counting uncollected garbage.</summary>
-    public Func<bool> IsOver { get; set; } = () => false;
+    public Func<bool> IsOverLimit { get; set; } = () => false;
 
     public void Dispose()
     {
@@ -135,8 +135,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     {
         if (size == 0 || !TryCharge(state, kind, size))
             return 0;
-        bool isObject = kind is Table or Function or Thread && Of(state)._objects is { IsOpen: true };
-        nint made = isObject ? Of(state)._objects!.Take((long)size) : Grow(0, size);
+        bool isObject = kind is Table or Function or Thread && Of(state)._objects is { IsActive: true };
+        nint made = isObject ? Of(state)._objects!.Allocate((long)size) : Grow(0, size);
         if (made != 0)
             state->Used += (long)size;
         return made;
@@ -158,7 +158,7 @@ internal sealed unsafe class LuaHeap : IDisposable
 
     private static bool TryCharge(State* state, nuint kind, nuint size)
     {
-        bool isLongString = kind == String && size > LongestShortString;
+        bool isLongString = kind == String && size > MaxShortStringSize;
         if (state->Attempt == Attempt.First && (isLongString || kind is Table or Function or Thread))
             state->Charged += (long)size;
         if (!isLongString || size < LargeString || state->IsGuarded == 0)
@@ -168,13 +168,13 @@ internal sealed unsafe class LuaHeap : IDisposable
         if (attempt == Attempt.Refused)
             return false;
         LuaHeap heap = Of(state);
-        if (!heap.HasToAsk())
+        if (!heap.IsPauseDue())
             return true;
         state->Wanted = (long)size;
         bool isGranted = false;
-        if (attempt == Attempt.First && heap.IsOver())
+        if (attempt == Attempt.First && heap.IsOverLimit())
             state->Attempt = Attempt.AfterCollection;
-        else if (heap.Ask())
+        else if (heap.RequestAllocation())
             isGranted = true;
         else if (attempt == Attempt.First)
             state->Attempt = Attempt.Refused;

@@ -40,7 +40,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private const int InstructionBytes = 25;
 
     // The maximum work between two pauses, regardless of the memory limit: five million instructions.
-    private const long LongestStretch = 5_000_000 * InstructionBytes;
+    private const long MaxWorkBetweenPauses = 5_000_000 * InstructionBytes;
 
     // If a script grows the heap by more than this, a full collection runs before the next script.
     private const long LargeGarbage = 16 << 20;
@@ -49,15 +49,15 @@ internal sealed unsafe class LuaMachine : IDisposable
     private readonly GCHandle _self;
     private readonly LuaHeap _heap = new();
     private readonly nint _main;
-    private readonly Func<bool> _goesOn;
+    private readonly Func<bool> _shouldContinue;
     private readonly Func<bool> _pause;
     private LuaThread _script;
     private nint _current;
-    private long _left;
-    private long _instructions;
-    private long _memory;
+    private long _instructionsLeft;
+    private long _instructionLimit;
+    private long _memoryLimit;
     private long _usedAtStart;
-    private long _stretch;
+    private long _workBetweenPauses;
     private long _nextPause;
     private bool _isStopping;
     private NodeFaultException? _failure;
@@ -67,12 +67,12 @@ internal sealed unsafe class LuaMachine : IDisposable
         _self = GCHandle.Alloc(this);
         delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> allocator = LuaHeap.Allocator;
         _main = LuaApi.lua_newstate(allocator, _heap.Data);
-        HashSeed.Fix(_main, (nint)allocator, _heap.Data);
-        _goesOn = GoesOn;
+        HashSeed.SetToZero(_main, (nint)allocator, _heap.Data);
+        _shouldContinue = ShouldContinue;
         _pause = Pause;
-        _heap.HasToAsk = () => WorkDone >= _nextPause;
-        _heap.IsOver = () => Held > _memory;
-        _heap.Ask = () => Guarded(_pause);
+        _heap.IsPauseDue = () => WorkDone >= _nextPause;
+        _heap.IsOverLimit = () => ScriptMemory > _memoryLimit;
+        _heap.RequestAllocation = () => InvokeCallback(_pause);
         *ExtraSpace(_main) = GCHandle.ToIntPtr(_self);
         nint script = LuaApi.lua_newthread(_main); // the main thread's stack keeps it from being collected
         _script = new LuaThread(script);
@@ -88,51 +88,51 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// A sentinel light userdata. To raise an error, a managed function returns it followed by a message or error
     /// table.
     /// </summary>
-    public nint FailureMark => _heap.Data;
+    public nint ErrorSentinel => _heap.Data;
 
     /// <summary>The size of the Lua heap in bytes. Thread-safe.</summary>
     public long UsedMemory => _heap.Used;
 
     /// <summary>Called periodically while a script runs. Returns false to stop the script.</summary>
-    public Func<bool> Interrupted { get; set; } = () => true;
+    public Func<bool> OnPoll { get; set; } = () => true;
 
     /// <summary>
     /// Called after each fixed amount of work (instructions and allocations), at the same point on every replica.
     /// Returns false to stop the script.
     /// </summary>
-    public Func<bool> Paused { get; set; } = () => true;
+    public Func<bool> OnPause { get; set; } = () => true;
 
     /// <summary>
     /// Whether the script exceeds its memory limit after garbage collection. The result differs between nodes, so use
-    /// it only to propose a verdict in <see cref="Paused"/>.
+    /// it only to propose a verdict in <see cref="OnPause"/>.
     /// </summary>
     public bool IsOverMemory
     {
         get
         {
-            if (Held <= _memory)
+            if (ScriptMemory <= _memoryLimit)
                 return false;
-            if (_heap.Wanted == 0) // inside an allocation, Lua has just run a collection
+            if (_heap.PendingBytes == 0) // inside an allocation, Lua has just run a collection
                 _ = LuaApi.lua_gc(_current, LuaApi.CollectAll);
-            return Held > _memory;
+            return ScriptMemory > _memoryLimit;
         }
     }
 
-    /// <summary>Whether <see cref="LongestResult"/> is enforced.</summary>
-    public bool BoundsResults { get; set; } = true;
+    /// <summary>Whether <see cref="MaxResultLength"/> is enforced.</summary>
+    public bool LimitsResultLength { get; set; } = true;
 
     /// <summary>
     /// The maximum size of an argument or result that a managed function may buffer outside the Lua heap. Identical on
     /// every replica.
     /// </summary>
-    public long LongestResult => BoundsResults ? _memory : long.MaxValue;
+    public long MaxResultLength => LimitsResultLength ? _memoryLimit : long.MaxValue;
 
     /// <summary>The instructions charged to the script so far. Identical on every replica.</summary>
-    public long Spent => _instructions - _left;
+    public long InstructionsUsed => _instructionLimit - _instructionsLeft;
 
-    private long Held => _heap.Used + _heap.Wanted - _usedAtStart;
+    private long ScriptMemory => _heap.Used + _heap.PendingBytes - _usedAtStart;
 
-    private long WorkDone => (_instructions - _left) * InstructionBytes + _heap.Charged;
+    private long WorkDone => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
 
     /// <summary>Pushes <paramref name="function"/> as a Lua function.</summary>
     public void PushFunction(LuaThread lua, LuaFunction function)
@@ -162,7 +162,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>
     /// Switches to generational garbage collection after setup, because all objects created so far are permanent.
     /// </summary>
-    public void Settle()
+    public void CompleteSetup()
     {
         if (!OperatingSystem.IsLinux())
         // Only Linux has an ObjectSpace, which depends on prompt collection. Also, this way of calling the variadic
@@ -194,17 +194,17 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <param name="memory">The number of bytes by which the script may grow the heap.</param>
     public LuaOutcome Run(int arguments, long instructions, long memory)
     {
-        _left = _instructions = instructions;
-        _memory = memory;
+        _instructionsLeft = _instructionLimit = instructions;
+        _memoryLimit = memory;
         _usedAtStart = _heap.Used;
-        _stretch = _nextPause = Math.Min(LongestStretch, memory / 2);
+        _workBetweenPauses = _nextPause = Math.Min(MaxWorkBetweenPauses, memory / 2);
         _isStopping = false;
         _failure = null;
         LuaApi.lua_sethook(_script.Handle, &OnCount, LuaApi.MaskCount, HookInterval);
         int results;
-        _heap.IsGuarded = true;
+        _heap.CanRefuse = true;
         int status = LuaApi.lua_resume(_script.Handle, _main, arguments, &results);
-        _heap.IsGuarded = false;
+        _heap.CanRefuse = false;
         if (_failure is not null)
             throw _failure;
         return status switch
@@ -229,20 +229,20 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// Charges a managed function's work as instructions. Returns false if the instruction limit is reached; the
     /// function should then return early, because the script is about to be stopped.
     /// </summary>
-    public bool Spend(LuaThread lua, long instructions)
+    public bool Charge(LuaThread lua, long instructions)
     {
-        _left -= instructions;
-        if (_left > 0)
+        _instructionsLeft -= instructions;
+        if (_instructionsLeft > 0)
             return true;
         LuaApi.lua_sethook(lua.Handle, &OnCount, LuaApi.MaskCount, 1);
         return false;
     }
 
-    /// <summary>Checks the size of a result against <see cref="LongestResult"/>.</summary>
+    /// <summary>Checks the size of a result against <see cref="MaxResultLength"/>.</summary>
     /// <exception cref="LuaErrorException">The result is too large.</exception>
     public void CheckResult(long length)
     {
-        if (length > LongestResult)
+        if (length > MaxResultLength)
             throw new LuaErrorException("the result is too large");
     }
 
@@ -250,15 +250,15 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// Returns the location of the innermost script frame, or null if there is none. Also works after an error has
     /// ended the thread.
     /// </summary>
-    public static LuaPlace? FindPlace(LuaThread lua) => FindPlace(lua, crossesNative: true);
+    public static LuaLocation? FindLocation(LuaThread lua) => FindLocation(lua, crossesNative: true);
 
     /// <summary>
     /// Returns the script location that called the running library function, or null if the caller is a C function such
     /// as pcall.
     /// </summary>
-    public static LuaPlace? FindCaller(LuaThread lua) => FindPlace(lua, crossesNative: false);
+    public static LuaLocation? FindCaller(LuaThread lua) => FindLocation(lua, crossesNative: false);
 
-    private static LuaPlace? FindPlace(LuaThread lua, bool crossesNative)
+    private static LuaLocation? FindLocation(LuaThread lua, bool crossesNative)
     {
         byte* activation = stackalloc byte[LuaActivation.Size];
         bool isMethod = false;
@@ -267,7 +267,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             fixed (byte* what = "nSl\0"u8)
                 LuaApi.lua_getinfo(lua.Handle, what, activation);
-            LuaPlace place = LuaActivation.Read(activation) with { IsMethodCall = isMethod, CalledName = name };
+            LuaLocation place = LuaActivation.Read(activation) with { IsMethodCall = isMethod, CalledName = name };
             if (place.Line > 0 && place.Source != PreludeChunk)
                 return place;
             if (place.Line < 0 && level > 0 && !crossesNative)
@@ -298,8 +298,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     {
         LuaMachine machine = Of(state);
         LuaThread lua = new(state);
-        bool wasGuarded = machine._heap.IsGuarded;
-        machine._heap.IsGuarded = false;
+        bool wasGuarded = machine._heap.CanRefuse;
+        machine._heap.CanRefuse = false;
         int results;
         try
         {
@@ -311,7 +311,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             results = machine.Raise(lua, exception.Message);
         }
-        catch (Exception exception) when (SharedDefect.Is(exception))
+        catch (Exception exception) when (DeterministicFault.Is(exception))
         {
             results = machine.Raise(lua, $"internal error: {exception.GetType().Name}: {exception.Message}");
         }
@@ -321,14 +321,14 @@ internal sealed unsafe class LuaMachine : IDisposable
             results = machine.RaiseFailure(lua);
         }
 
-        machine._heap.IsGuarded = wasGuarded;
+        machine._heap.CanRefuse = wasGuarded;
         return results;
     }
 
     private int Raise(LuaThread lua, string message)
     {
         lua.Top = 0;
-        lua.PushPointer(FailureMark);
+        lua.PushPointer(ErrorSentinel);
         lua.Push(message);
         return 2;
     }
@@ -339,26 +339,26 @@ internal sealed unsafe class LuaMachine : IDisposable
         _isStopping = true;
         LuaApi.lua_sethook(lua.Handle, &OnCount, LuaApi.MaskCount, 1);
         lua.Top = 0;
-        lua.PushPointer(FailureMark);
+        lua.PushPointer(ErrorSentinel);
         lua.Push("this node fails"u8);
         return 2;
     }
 
     private bool Pause()
     {
-        _nextPause = WorkDone + _stretch;
-        return Paused();
+        _nextPause = WorkDone + _workBetweenPauses;
+        return OnPause();
     }
 
     /// <summary>
     /// Invokes a managed callback from a Lua hook or the allocator. Returns false to stop the script.
     /// </summary>
-    private bool Guarded(Func<bool> ask)
+    private bool InvokeCallback(Func<bool> callback)
     {
-        _heap.IsGuarded = false;
+        _heap.CanRefuse = false;
         try
         {
-            _isStopping |= !ask();
+            _isStopping |= !callback();
         }
         catch (Exception exception)
         {
@@ -368,19 +368,19 @@ internal sealed unsafe class LuaMachine : IDisposable
             _isStopping = true;
         }
 
-        _heap.IsGuarded = true;
+        _heap.CanRefuse = true;
         return !_isStopping;
     }
 
-    private bool GoesOn() => Interrupted() && (WorkDone < _nextPause || Pause());
+    private bool ShouldContinue() => OnPoll() && (WorkDone < _nextPause || Pause());
 
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
     private static void OnCount(nint state, nint activation)
     {
         LuaMachine machine = Of(state);
         machine._current = state;
-        machine._left -= HookInterval;
-        if (machine._left > 0 && !machine._isStopping && machine.Guarded(machine._goesOn))
+        machine._instructionsLeft -= HookInterval;
+        if (machine._instructionsLeft > 0 && !machine._isStopping && machine.InvokeCallback(machine._shouldContinue))
             return;
         LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, 1);
         if (LuaApi.lua_isyieldable(state) != 0)

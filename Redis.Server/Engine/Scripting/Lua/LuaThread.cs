@@ -125,9 +125,9 @@ internal readonly unsafe struct LuaThread(nint handle)
     public bool Next(int index) => LuaApi.lua_next(handle, index) != 0;
 
     /// <summary>Pops a value, stores it in the registry and returns its reference (luaL_ref).</summary>
-    public int Keep() => LuaApi.luaL_ref(handle, LuaApi.RegistryIndex);
+    public int CreateReference() => LuaApi.luaL_ref(handle, LuaApi.RegistryIndex);
 
-    public void PushKept(int reference) => _ = LuaApi.lua_rawgeti(handle, LuaApi.RegistryIndex, reference);
+    public void PushReference(int reference) => _ = LuaApi.lua_rawgeti(handle, LuaApi.RegistryIndex, reference);
 
     public void Release(int reference) => LuaApi.luaL_unref(handle, LuaApi.RegistryIndex, reference);
 

@@ -32,7 +32,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
     }
 
     /// <summary>Whether new objects are allocated here: true during setup and while a script runs.</summary>
-    public bool IsOpen { get; set; } = true;
+    public bool IsActive { get; set; } = true;
 
     /// <summary>
     /// Reserves the address space. Returns null except on 64-bit Linux; the order of object keys can then differ
@@ -52,7 +52,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
     /// <summary>Selects an empty window for a new script. Returns false if garbage must be collected first.</summary>
     public bool TryBegin()
     {
-        IsOpen = true;
+        IsActive = true;
         for (int i = 0; i < Windows; i++)
         {
             int candidate = (_current + i) % Windows;
@@ -67,7 +67,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
     }
 
     /// <summary>Allocates an object. Returns 0 if no window has space.</summary>
-    public nint Take(long size)
+    public nint Allocate(long size)
     {
         size = (size + 7) & ~7L;
         Window window = _windows[_current];

@@ -25,7 +25,7 @@ internal static class BitCombination
     }
 
     /// <summary>Combines the sources, which must be strings or absent, into <paramref name="length"/> bytes.</summary>
-    public static byte[] Of(CommandContext context, CommandArgs args, BitOperation operation, int length)
+    public static byte[] Compute(CommandContext context, CommandArgs args, BitOperation operation, int length)
     {
         switch (operation)
         {

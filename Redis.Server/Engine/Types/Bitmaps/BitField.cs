@@ -29,9 +29,9 @@ internal readonly record struct BitField(bool IsSigned, int Width)
     /// </summary>
     public bool TryAdd(long value, long increment, BitFieldOverflow overflow, out long result)
     {
-        bool isOver = IsSigned ? IsOver(value, increment)
+        bool isOver = IsSigned ? Overflows(value, increment)
             : (ulong)value > (ulong)Max || (increment > 0 && increment > Max - value);
-        bool isUnder = !isOver && (IsSigned ? IsUnder(value, increment) : increment < 0 && increment < -value);
+        bool isUnder = !isOver && (IsSigned ? Underflows(value, increment) : increment < 0 && increment < -value);
         long sum = unchecked(value + increment);
         if (!isOver && !isUnder)
             result = sum;
@@ -42,13 +42,13 @@ internal readonly record struct BitField(bool IsSigned, int Width)
         return (!isOver && !isUnder) || overflow != BitFieldOverflow.Fail;
     }
 
-    private bool IsOver(long value, long increment)
+    private bool Overflows(long value, long increment)
     {
         long room = unchecked(Max - value);
         return value > Max || (Width != 64 && increment > room) || (value >= 0 && increment > 0 && increment > room);
     }
 
-    private bool IsUnder(long value, long increment)
+    private bool Underflows(long value, long increment)
     {
         long room = unchecked(Min - value);
         return value < Min || (Width != 64 && increment < room) || (value < 0 && increment < 0 && increment < room);

@@ -51,8 +51,8 @@ internal static class BitFieldCommands
     {
         count = 0;
         lastWritten = -1;
-        BitFieldSteps steps = new(context, args);
-        for (; steps.TryNext(out BitFieldStep step); count++)
+        BitFieldOperationReader steps = new(context, args);
+        for (; steps.TryNext(out BitFieldOperation step); count++)
         {
             if (step.Action != BitFieldAction.Get)
                 lastWritten = Math.Max(lastWritten, step.LastBit);
@@ -68,8 +68,8 @@ internal static class BitFieldCommands
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> bytes = value.IsNone ? default : value.AsSpan(scratch);
         context.Reply.ArrayHeader(count);
-        BitFieldSteps steps = new(context, args);
-        while (steps.TryNext(out BitFieldStep step))
+        BitFieldOperationReader steps = new(context, args);
+        while (steps.TryNext(out BitFieldOperation step))
             context.Reply.Integer(step.Field.Get(bytes, step.Bit));
     }
 
@@ -78,11 +78,11 @@ internal static class BitFieldCommands
         if (!context.TryWriteString(args[1], out RedisValue value, out int entry))
             return;
         bool isChanged = value.IsNone || value.Length <= lastWritten >> 3;
-        value = BitmapCommands.StoreWithRoom(context, args[1], value, entry, lastWritten);
+        value = BitmapCommands.GrowToBit(context, args[1], value, entry, lastWritten);
         Span<byte> bytes = value.Buffer[..value.Length];
         context.Reply.ArrayHeader(count);
-        BitFieldSteps steps = new(context, args);
-        while (steps.TryNext(out BitFieldStep step))
+        BitFieldOperationReader steps = new(context, args);
+        while (steps.TryNext(out BitFieldOperation step))
         {
             long old = step.Field.Get(bytes, step.Bit);
             if (step.Action == BitFieldAction.Get)
@@ -100,13 +100,13 @@ internal static class BitFieldCommands
             }
 
             int first = (int)(step.Bit >> 3);
-            context.Keyspace.BufferForChange(value, first, (int)(step.LastBit >> 3) - first + 1);
+            context.Keyspace.BufferForWrite(value, first, (int)(step.LastBit >> 3) - first + 1);
             step.Field.Set(bytes, step.Bit, fitted);
             isChanged |= old != fitted;
             context.Reply.Integer(isSet ? old : fitted);
         }
 
         if (isChanged)
-            context.Keyspace.Modified(args[1], EventClass.String, "setbit"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.String, "setbit"u8);
     }
 }

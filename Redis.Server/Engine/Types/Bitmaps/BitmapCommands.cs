@@ -32,12 +32,12 @@ internal static class BitmapCommands
         }
 
         bool isGrown = value.IsNone || value.Length <= bit >> 3;
-        value = StoreWithRoom(context, args[1], value, entry, bit);
+        value = GrowToBit(context, args[1], value, entry, bit);
         bool old = Bitmap.Get(value.Buffer, bit);
         if (isGrown || old != (wanted == 1))
         {
-            Bitmap.Set(context.Keyspace.BufferForChange(value, (int)(bit >> 3), 1), bit, wanted == 1);
-            context.Keyspace.Modified(args[1], EventClass.String, "setbit"u8);
+            Bitmap.Set(context.Keyspace.BufferForWrite(value, (int)(bit >> 3), 1), bit, wanted == 1);
+            context.Keyspace.SignalModified(args[1], EventClass.String, "setbit"u8);
         }
 
         context.Reply.Integer(old);
@@ -53,8 +53,8 @@ internal static class BitmapCommands
 
     public static void BitCount(CommandContext context, CommandArgs args)
     {
-        if (context.Reply.Speaks70
-            && !(context.TryReadString(args[1], out RedisValue first) && !ReplyEmpty(context, first, 0)))
+        if (context.Reply.UsesRedis70Format
+            && !(context.TryReadString(args[1], out RedisValue first) && !TryReplyIfAbsent(context, first, 0)))
         {
             return;
         }
@@ -68,7 +68,7 @@ internal static class BitmapCommands
         }
 
         if (args.Count > 2 && !(context.TryInteger(args[2], out start) && context.TryInteger(args[3], out end)
-            && (args.Count == 4 || (context.Reply.Speaks70 && IsBackwards(start, end))
+            && (args.Count == 4 || (context.Reply.UsesRedis70Format && IsBackwards(start, end))
                 || TryUnit(context, args[4], out isBits))))
         {
             return;
@@ -93,14 +93,14 @@ internal static class BitmapCommands
         }
 
         int resultIfAbsent = wanted == 1 ? -1 : 0; // a missing key counts as endless zeros
-        if (context.Reply.Speaks70
-            && !(context.TryReadString(args[1], out RedisValue first) && !ReplyEmpty(context, first, resultIfAbsent)))
+        if (context.Reply.UsesRedis70Format
+            && !(context.TryReadString(args[1], out RedisValue first) && !TryReplyIfAbsent(context, first, resultIfAbsent)))
         {
             return;
         }
 
         if (!TryRange(context, args, out long start, out long end)
-            || !context.TryReadString(args[1], out RedisValue value) || ReplyEmpty(context, value, resultIfAbsent))
+            || !context.TryReadString(args[1], out RedisValue value) || TryReplyIfAbsent(context, value, resultIfAbsent))
         {
             return;
         }
@@ -151,13 +151,13 @@ internal static class BitmapCommands
 
         if (length > 0)
         {
-            byte[] result = BitCombination.Of(context, args, operation, length);
+            byte[] result = BitCombination.Compute(context, args, operation, length);
             context.Keyspace.Set(args[2], RedisValue.FromBuffer(result, length));
-            context.Keyspace.Modified(args[2], EventClass.String, "set"u8);
+            context.Keyspace.SignalModified(args[2], EventClass.String, "set"u8);
         }
         else if (context.Keyspace.Remove(args[2]))
         {
-            context.Keyspace.Modified(args[2], EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(args[2], EventClass.Generic, "del"u8);
         }
 
         context.Reply.Integer(length);
@@ -187,7 +187,7 @@ internal static class BitmapCommands
     /// <summary>
     /// Creates or extends a string that was found for writing, so that it contains <paramref name="lastBit"/>.
     /// </summary>
-    public static RedisValue StoreWithRoom(CommandContext context, ReadOnlySpan<byte> key, RedisValue value, int entry,
+    public static RedisValue GrowToBit(CommandContext context, ReadOnlySpan<byte> key, RedisValue value, int entry,
         long lastBit)
     {
         int needed = (int)(lastBit >> 3) + 1;
@@ -206,11 +206,11 @@ internal static class BitmapCommands
     /// <summary>Whether both ends of a range are negative and the start is after the end.</summary>
     private static bool IsBackwards(long start, long end) => start < 0 && end < 0 && start > end;
 
-    /// <summary>Replies with <paramref name="answer"/> if the key is absent, and returns whether it was.</summary>
-    private static bool ReplyEmpty(CommandContext context, RedisValue value, int answer)
+    /// <summary>Replies with <paramref name="result"/> if the key is absent, and returns whether it was.</summary>
+    private static bool TryReplyIfAbsent(CommandContext context, RedisValue value, int result)
     {
         if (value.IsNone)
-            context.Reply.Integer(answer);
+            context.Reply.Integer(result);
         return value.IsNone;
     }
 

@@ -17,7 +17,7 @@ internal struct ListPack
 
     private byte[] _array;
     private int _start;
-    private int _room;
+    private int _capacity;
 
     private ListPack(byte[] array)
         : this(array, 0, array.Length)
@@ -32,25 +32,25 @@ internal struct ListPack
     {
         _array = array;
         _start = start;
-        _room = sliceLength;
+        _capacity = sliceLength;
     }
 
     /// <summary>Bytes in use, header and terminator included.</summary>
-    public readonly int Size => BinaryPrimitives.ReadInt32LittleEndian(Room);
+    public readonly int Size => BinaryPrimitives.ReadInt32LittleEndian(Storage);
 
     /// <summary>The listpack's bytes, as Redis stores them.</summary>
     public readonly ReadOnlySpan<byte> Bytes => _array.AsSpan(_start, Size);
 
     /// <summary>The bytes allocated for the listpack.</summary>
-    public readonly int Capacity => _room;
+    public readonly int Capacity => _capacity;
 
     public readonly bool IsEmpty => Size == EmptySize;
 
     /// <summary>The backing array.</summary>
-    public readonly byte[] Holder => _array;
+    public readonly byte[] BackingArray => _array;
 
     /// <summary>Whether the listpack is a slice of a shared array.</summary>
-    public readonly bool IsPart => _start > 0;
+    public readonly bool IsSlice => _start > 0;
 
     /// <summary>The number of elements. It is O(1) up to 65,534 and requires a scan beyond that.</summary>
     public readonly int Count
@@ -62,13 +62,13 @@ internal struct ListPack
         }
     }
 
-    public readonly int First => Room[HeaderSize] == ListPackCodec.End ? None : HeaderSize;
+    public readonly int First => Storage[HeaderSize] == ListPackCodec.End ? None : HeaderSize;
 
     public readonly int Last => Before(Size - 1);
 
-    private readonly int HeaderCount => BinaryPrimitives.ReadUInt16LittleEndian(Room[4..]);
+    private readonly int HeaderCount => BinaryPrimitives.ReadUInt16LittleEndian(Storage[4..]);
 
-    private readonly Span<byte> Room => _array.AsSpan(_start, _room);
+    private readonly Span<byte> Storage => _array.AsSpan(_start, _capacity);
 
     public static ListPack Create(int capacity = 16)
     {
@@ -118,16 +118,16 @@ internal struct ListPack
 
     public readonly ListPack Clone() => new(Bytes.ToArray());
 
-    public readonly PackedElement this[int position] => ListPackCodec.Read(Room[position..]);
+    public readonly PackedElement this[int position] => ListPackCodec.Read(Storage[position..]);
 
     /// <summary>Reads an element that is known to be an integer.</summary>
     public readonly long IntegerAt(int position) =>
-        Room[position] is var first && first < ListPackCodec.Text6 ? first : this[position].Integer;
+        Storage[position] is var first && first < ListPackCodec.Text6 ? first : this[position].Integer;
 
     public readonly int Next(int position)
     {
         int next = position + EntrySize(position);
-        return Room[next] == ListPackCodec.End ? None : next;
+        return Storage[next] == ListPackCodec.End ? None : next;
     }
 
     public readonly int Previous(int position) => Before(position);
@@ -165,7 +165,7 @@ internal struct ListPack
     {
         if (from == None)
             return None;
-        ReadOnlySpan<byte> bytes = Room;
+        ReadOnlySpan<byte> bytes = Storage;
         int position = from;
         int skipped = 0;
         while (bytes[position] != ListPackCodec.End)
@@ -214,13 +214,13 @@ internal struct ListPack
             return position;
         int end = position;
         int removed = 0;
-        for (; removed < count && Room[end] != ListPackCodec.End; removed++)
+        for (; removed < count && Storage[end] != ListPackCodec.End; removed++)
             end += EntrySize(end);
         int stated = HeaderCount;
         Resize(position, end - position, 0);
         if (stated != CountUnknown)
             SetHeaderCount(stated - removed);
-        return Room[position] == ListPackCodec.End ? None : position;
+        return Storage[position] == ListPackCodec.End ? None : position;
     }
 
     /// <summary>Adds all elements of <paramref name="other"/> at the end.</summary>
@@ -230,7 +230,7 @@ internal struct ListPack
         int at = Size - 1;
         ReadOnlySpan<byte> entries = other.Bytes[HeaderSize..^1];
         Resize(at, 0, entries.Length);
-        entries.CopyTo(Room[at..]);
+        entries.CopyTo(Storage[at..]);
         SetHeaderCount(count);
     }
 
@@ -250,7 +250,7 @@ internal struct ListPack
     public void Reserve(int bytes)
     {
         int needed = checked(Size + bytes);
-        if (needed > _room)
+        if (needed > _capacity)
             MoveTo(IsEmpty ? needed : CapacityFor(needed));
     }
 
@@ -262,16 +262,16 @@ internal struct ListPack
     {
         int at = Size - 1;
         int size = checked(Size + bytes);
-        if (size > _room)
+        if (size > _capacity)
             MoveTo(Math.Max(CapacityFor(size), capacity));
-        BinaryPrimitives.WriteInt32LittleEndian(Room, size);
+        BinaryPrimitives.WriteInt32LittleEndian(Storage, size);
         SetHeaderCount(Math.Min(HeaderCount + elements, CountUnknown));
-        Room[size - 1] = ListPackCodec.End;
-        return Room.Slice(at, bytes);
+        Storage[size - 1] = ListPackCodec.End;
+        return Storage.Slice(at, bytes);
     }
 
     /// <summary>Moves the listpack from a shared array to its own.</summary>
-    public void LeaveArray()
+    public void Detach()
     {
         if (_start > 0)
             MoveTo(Size);
@@ -280,22 +280,22 @@ internal struct ListPack
     /// <summary>Releases unused capacity.</summary>
     public void Trim()
     {
-        if (_room - Size >= 8)
+        if (_capacity - Size >= 8)
             MoveTo(Size);
     }
 
     /// <summary>
     /// Shrinks the slice to the bytes in use, and returns the offset of the freed space in the array.
     /// </summary>
-    public int GiveBackRoom()
+    public int ShrinkSlice()
     {
-        _room = Math.Min((Size + 7) & ~7, _room);
-        return _start + _room;
+        _capacity = Math.Min((Size + 7) & ~7, _capacity);
+        return _start + _capacity;
     }
 
     private readonly int EntrySize(int position)
     {
-        ReadOnlySpan<byte> entry = Room[position..];
+        ReadOnlySpan<byte> entry = Storage[position..];
         if (entry[0] < ListPackCodec.Text6)
             return 2; // the common case: a small integer
         int size = ListPackCodec.SizeAt(entry);
@@ -306,7 +306,7 @@ internal struct ListPack
     {
         if (position == HeaderSize)
             return None;
-        int size = ListPackCodec.ReadBackLength(Room, position);
+        int size = ListPackCodec.ReadBackLength(Storage, position);
         return position - size - ListPackCodec.BackLengthSize(size);
     }
 
@@ -320,13 +320,13 @@ internal struct ListPack
 
     private readonly void Clear()
     {
-        BinaryPrimitives.WriteInt32LittleEndian(Room, EmptySize);
+        BinaryPrimitives.WriteInt32LittleEndian(Storage, EmptySize);
         SetHeaderCount(0);
-        Room[HeaderSize] = ListPackCodec.End;
+        Storage[HeaderSize] = ListPackCodec.End;
     }
 
     private readonly void SetHeaderCount(int count) =>
-        BinaryPrimitives.WriteUInt16LittleEndian(Room[4..], (ushort)count);
+        BinaryPrimitives.WriteUInt16LittleEndian(Storage[4..], (ushort)count);
 
     private void MoveTo(int capacity)
     {
@@ -341,7 +341,7 @@ internal struct ListPack
         int added = size + ListPackCodec.BackLengthSize(size);
         if (added != removed)
             Resize(position, removed, added);
-        ListPackCodec.Write(Room[position..], element, size);
+        ListPackCodec.Write(Storage[position..], element, size);
         int stated = HeaderCount;
         if (!isReplacement && stated != CountUnknown)
             SetHeaderCount(stated + 1);
@@ -354,15 +354,15 @@ internal struct ListPack
     {
         int oldSize = Size;
         int newSize = checked(oldSize + added - removed);
-        Span<byte> old = Room;
-        if (newSize > _room || newSize + 64 + newSize / 2 < _room)
+        Span<byte> old = Storage;
+        if (newSize > _capacity || newSize + 64 + newSize / 2 < _capacity)
         {
             this = new ListPack(GC.AllocateUninitializedArray<byte>(CapacityFor(newSize)));
-            old[..position].CopyTo(Room);
+            old[..position].CopyTo(Storage);
         }
 
-        old[(position + removed)..oldSize].CopyTo(Room[(position + added)..]);
-        BinaryPrimitives.WriteInt32LittleEndian(Room, newSize);
+        old[(position + removed)..oldSize].CopyTo(Storage[(position + added)..]);
+        BinaryPrimitives.WriteInt32LittleEndian(Storage, newSize);
     }
 
     /// <summary>

@@ -106,14 +106,14 @@ internal static class ListPackCodec
         if (encoding < Text6)
             return new PackedElement(encoding);
         if (encoding < Integer13)
-            return PackedElement.OfBytes(at.Slice(1, encoding & 0x3F));
+            return PackedElement.FromBytes(at.Slice(1, encoding & 0x3F));
         if (encoding < Text12)
             return new PackedElement((((encoding & 0x1F) << 8 | at[1]) << 19) >> 19);
         if (encoding < Text32)
-            return PackedElement.OfBytes(at.Slice(2, (encoding & 0x0F) << 8 | at[1]));
+            return PackedElement.FromBytes(at.Slice(2, (encoding & 0x0F) << 8 | at[1]));
         return encoding switch
         {
-            Text32 => PackedElement.OfBytes(at.Slice(5, (int)BinaryPrimitives.ReadUInt32LittleEndian(at[1..]))),
+            Text32 => PackedElement.FromBytes(at.Slice(5, (int)BinaryPrimitives.ReadUInt32LittleEndian(at[1..]))),
             Integer16 => new PackedElement(BinaryPrimitives.ReadInt16LittleEndian(at[1..])),
             Integer24 => new PackedElement((at[1] << 8 | at[2] << 16 | at[3] << 24) >> 8),
             Integer32 => new PackedElement(BinaryPrimitives.ReadInt32LittleEndian(at[1..])),

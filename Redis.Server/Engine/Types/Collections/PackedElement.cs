@@ -24,11 +24,11 @@ internal readonly ref struct PackedElement
     public ReadOnlySpan<byte> Text => _text;
 
     /// <summary>Creates an element from text, as an integer if it is the canonical form of one.</summary>
-    public static PackedElement Of(ReadOnlySpan<byte> text) =>
+    public static PackedElement FromText(ReadOnlySpan<byte> text) =>
         Numbers.TryParseInteger(text, out long integer) ? new PackedElement(integer) : new PackedElement(text);
 
     /// <summary>Creates a string element without checking whether it is an integer.</summary>
-    public static PackedElement OfBytes(ReadOnlySpan<byte> text) => new(text);
+    public static PackedElement FromBytes(ReadOnlySpan<byte> text) => new(text);
 
     /// <summary>The element as bytes; <paramref name="scratch"/> holds the digits of an integer.</summary>
     public ReadOnlySpan<byte> AsText(Span<byte> scratch)
@@ -45,7 +45,7 @@ internal readonly ref struct PackedElement
     }
 
     /// <summary>Whether <paramref name="text"/> would be stored as this element.</summary>
-    public bool StandsFor(ReadOnlySpan<byte> text) => IsInteger
+    public bool EqualsText(ReadOnlySpan<byte> text) => IsInteger
         ? Numbers.TryParseInteger(text, out long integer) && integer == Integer : _text.SequenceEqual(text);
 
     public bool Equals(PackedElement other) =>

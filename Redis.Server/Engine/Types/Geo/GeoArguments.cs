@@ -93,7 +93,7 @@ internal static class GeoArguments
     {
         RespWriter reply = context.Reply;
         reply.ArrayHeader(2);
-        if (context.Speaks88)
+        if (context.UsesRedis88Replies)
         {
             reply.Double(point.Longitude);
             reply.Double(point.Latitude);

@@ -21,7 +21,7 @@ internal static class GeoCommands
     public static void GeoAdd(CommandContext context, CommandArgs args)
     {
         GeoAddOptions options = GeoAddOptions.Read(args, out int first);
-        if ((args.Count - first) % 3 != 0 || (options.OnlyNew && options.OnlyOld))
+        if ((args.Count - first) % 3 != 0 || (options.OnlyNew && options.OnlyExisting))
         {
             context.Reply.Error(Errors.Syntax);
             return;
@@ -41,7 +41,7 @@ internal static class GeoCommands
 
         if (!context.TryWrite(args[1], out SortedSetValue? set))
             return;
-        if (set == null && options.OnlyOld)
+        if (set == null && options.OnlyExisting)
         {
             context.Reply.Integer(0);
             return;
@@ -53,7 +53,7 @@ internal static class GeoCommands
         if (isNew)
             context.Keyspace.Set(args[1], new RedisValue(set));
         if (added + updated > 0)
-            context.Keyspace.Modified(args[1], EventClass.SortedSet, "zadd"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.SortedSet, "zadd"u8);
         context.Reply.Integer(options.CountsChanges ? added + updated : added);
     }
 
@@ -122,7 +122,7 @@ internal static class GeoCommands
             GeoArguments.TryPoint(context, args, i, out GeoPoint point);
             double score = GeoHash.Encode(point).FirstScore;
             bool exists = set.TryGetScore(args[i + 2], out double old);
-            if (exists ? options.OnlyNew || old == score : options.OnlyOld)
+            if (exists ? options.OnlyNew || old == score : options.OnlyExisting)
                 continue;
             set.Set(args[i + 2], score, context.Options);
             added += exists ? 0 : 1;
@@ -132,7 +132,7 @@ internal static class GeoCommands
         return (added, updated);
     }
 
-    private readonly record struct GeoAddOptions(bool OnlyNew, bool OnlyOld, bool CountsChanges)
+    private readonly record struct GeoAddOptions(bool OnlyNew, bool OnlyExisting, bool CountsChanges)
     {
         public static GeoAddOptions Read(CommandArgs args, out int first)
         {
@@ -142,7 +142,7 @@ internal static class GeoCommands
                 if (Ascii.EqualsIgnoreCase(args[first], "nx"u8))
                     options = options with { OnlyNew = true };
                 else if (Ascii.EqualsIgnoreCase(args[first], "xx"u8))
-                    options = options with { OnlyOld = true };
+                    options = options with { OnlyExisting = true };
                 else if (Ascii.EqualsIgnoreCase(args[first], "ch"u8))
                     options = options with { CountsChanges = true };
                 else

@@ -70,8 +70,8 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     /// <summary>The rectangle this cell covers.</summary>
     public GeoBox Box()
     {
-        uint latitude = Even(Bits);
-        uint longitude = Even(Bits >> 1);
+        uint latitude = Deinterleave(Bits);
+        uint longitude = Deinterleave(Bits >> 1);
         return new GeoBox(
             Edge(longitude, GeoPoint.MaxLongitude),
             Edge(latitude, GeoPoint.MaxLatitude),
@@ -119,13 +119,13 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
         double latitude = (point.Latitude + maxLatitude) / (maxLatitude + maxLatitude) * cells;
         double longitude = (point.Longitude + GeoPoint.MaxLongitude) / (GeoPoint.MaxLongitude + GeoPoint.MaxLongitude) *
             cells;
-        return new GeoHash(Spread((uint)latitude) | (Spread((uint)longitude) << 1), step);
+        return new GeoHash(Interleave((uint)latitude) | (Interleave((uint)longitude) << 1), step);
     }
 
     private double Edge(long cell, double max) => -max + (cell * 1.0 / (1UL << Step) * (max + max));
 
     /// <summary>Moves bit i to bit 2i.</summary>
-    private static ulong Spread(uint value)
+    private static ulong Interleave(uint value)
     {
         if (Bmi2.X64.IsSupported)
             return Bmi2.X64.ParallelBitDeposit(value, LatitudeBits);
@@ -139,7 +139,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     }
 
     /// <summary>Moves bit 2i to bit i.</summary>
-    private static uint Even(ulong bits)
+    private static uint Deinterleave(ulong bits)
     {
         if (Bmi2.X64.IsSupported)
             return (uint)Bmi2.X64.ParallelBitExtract(bits, LatitudeBits);

@@ -38,7 +38,7 @@ internal ref struct GeoQuery
     }
 
     /// <summary>The index of the destination key among the arguments, or 0.</summary>
-    public int StoreAt { get; private set; }
+    public int StoreKeyIndex { get; private set; }
 
     /// <summary>Whether distances are stored, not positions.</summary>
     public bool StoresDistance { get; private set; }
@@ -55,7 +55,7 @@ internal ref struct GeoQuery
     /// <summary>
     /// ANY: whether the search stops at the first <see cref="Count"/> matches instead of finding the nearest.
     /// </summary>
-    public bool TakesAny { get; private set; }
+    public bool IsAny { get; private set; }
 
     /// <summary>The sort order: 1 for nearest first, -1 for farthest first, 0 for unsorted.</summary>
     public int Order { get; private set; }
@@ -63,7 +63,7 @@ internal ref struct GeoQuery
     /// <summary>The length of the distance unit in metres.</summary>
     public double Unit { get; private set; }
 
-    public readonly GeoShape Shape => _polygon is not null ? GeoShape.Of(_polygon)
+    public readonly GeoShape Shape => _polygon is not null ? GeoShape.FromPolygon(_polygon)
         : _isBox ? GeoShape.Rectangle(_centre, _width * Unit, _height * Unit)
         : GeoShape.Circle(_centre, _width * Unit);
 
@@ -88,7 +88,7 @@ internal ref struct GeoQuery
                 return true;
             case GeoQueryKind.SearchStore:
                 next = 3;
-                StoreAt = 1;
+                StoreKeyIndex = 1;
                 return true;
             case GeoQueryKind.Radius or GeoQueryKind.RadiusReadOnly:
                 next = 6;
@@ -122,7 +122,7 @@ internal ref struct GeoQuery
         if (Ascii.EqualsIgnoreCase(word, "withcoord"u8))
             return WithPoint = true;
         if (Ascii.EqualsIgnoreCase(word, "any"u8))
-            return TakesAny = true;
+            return IsAny = true;
         if (_kind == GeoQueryKind.SearchStore && Ascii.EqualsIgnoreCase(word, "storedist"u8))
             return StoresDistance = true;
         bool isAscending = Ascii.EqualsIgnoreCase(word, "asc"u8);
@@ -143,7 +143,7 @@ internal ref struct GeoQuery
         if (MayStore && following >= 1
             && (Ascii.EqualsIgnoreCase(word, "store"u8) || Ascii.EqualsIgnoreCase(word, "storedist"u8)))
         {
-            StoreAt = at + 1;
+            StoreKeyIndex = at + 1;
             StoresDistance = word.Length > 5;
             return 2;
         }
@@ -253,7 +253,7 @@ internal ref struct GeoQuery
 
     private bool Check()
     {
-        if (StoreAt != 0 && (WithDistance || WithHash || WithPoint))
+        if (StoreKeyIndex != 0 && (WithDistance || WithHash || WithPoint))
         {
             return Fail(_kind == GeoQueryKind.SearchStore
                 ? "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options"u8
@@ -261,18 +261,18 @@ internal ref struct GeoQuery
         }
 
         if (IsSearch && !_isFromMember && !_isFromPoint && _polygon is null)
-            return FailNaming("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for "u8);
+            return FailWithCommandName("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for "u8);
         if (IsSearch && !_isCircle && !_isBox && _polygon is null)
-            return FailNaming("ERR exactly one of BYRADIUS and BYBOX can be specified for "u8);
-        if (TakesAny && Count == 0)
+            return FailWithCommandName("ERR exactly one of BYRADIUS and BYBOX can be specified for "u8);
+        if (IsAny && Count == 0)
             return Fail("ERR the ANY argument requires COUNT argument"u8);
         // COUNT without ANY means the nearest results, so it implies ASC.
-        if (Count != 0 && Order == 0 && !TakesAny)
+        if (Count != 0 && Order == 0 && !IsAny)
             Order = 1;
         return true;
     }
 
-    private readonly bool FailNaming(ReadOnlySpan<byte> error)
+    private readonly bool FailWithCommandName(ReadOnlySpan<byte> error)
     {
         _context.Reply.Error(error, _args[0], default);
         return false;

@@ -15,11 +15,11 @@ internal static class GeoSearchCommands
         new("geosearchstore", -8, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Geo, GeoSearchStore,
             Keys.At(1, Stores), Keys.At(2, Reads)),
         new("georadius", -6, MayStore, AclCategories.Geo, GeoRadius,
-            Keys.At(1, Reads), Keys.Behind("STORE", 6, Stores), Keys.Behind("STOREDIST", 6, Stores))
+            Keys.At(1, Reads), Keys.AfterKeyword("STORE", 6, Stores), Keys.AfterKeyword("STOREDIST", 6, Stores))
         { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 6, keys) },
         new("georadius_ro", -6, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusReadOnly, Keys.At(1, Reads)),
         new("georadiusbymember", -5, MayStore, AclCategories.Geo, GeoRadiusByMember,
-            Keys.At(1, Reads), Keys.Behind("STORE", 5, Stores), Keys.Behind("STOREDIST", 5, Stores))
+            Keys.At(1, Reads), Keys.AfterKeyword("STORE", 5, Stores), Keys.AfterKeyword("STOREDIST", 5, Stores))
         { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 5, keys) },
         new("georadiusbymember_ro", -5, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusByMemberReadOnly,
             Keys.At(1, Reads)),
@@ -77,10 +77,10 @@ internal static class GeoSearchCommands
         if (query.Order != 0)
             Sort(matches, query.Order, count, context.Version);
         ReadOnlySpan<GeoMatch> wanted = CollectionsMarshal.AsSpan(matches)[..count];
-        if (query.StoreAt == 0)
+        if (query.StoreKeyIndex == 0)
             Reply(context, query, wanted);
         else
-            Store(context, args[query.StoreAt], query, wanted, kind);
+            Store(context, args[query.StoreKeyIndex], query, wanted, kind);
     }
 
     private static List<GeoMatch> Search(SortedSetValue source, GeoQuery query, int groupVersion)
@@ -93,9 +93,9 @@ internal static class GeoSearchCommands
             // For a huge shape, neighbouring cells wrap around the world and coincide.
             if (cell.IsNone || cell == last)
                 continue;
-            if (query.TakesAny && matches.Count >= query.Count)
+            if (query.IsAny && matches.Count >= query.Count)
                 break;
-            SearchCell(source, cell, shape, query.TakesAny ? query.Count : long.MaxValue, matches);
+            SearchCell(source, cell, shape, query.IsAny ? query.Count : long.MaxValue, matches);
             last = cell;
         }
 
@@ -175,12 +175,12 @@ internal static class GeoSearchCommands
             }
 
             context.Keyspace.Set(key, new RedisValue(set));
-            context.Keyspace.Modified(
+            context.Keyspace.SignalModified(
                 key, EventClass.SortedSet, kind == GeoQueryKind.SearchStore ? "geosearchstore"u8 : "georadiusstore"u8);
         }
         else if (context.Keyspace.Remove(key))
         {
-            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
 
         context.Reply.Integer(matches.Length);

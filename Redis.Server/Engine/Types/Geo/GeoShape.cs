@@ -32,7 +32,7 @@ internal readonly record struct GeoShape
     private GeoPolygon? Polygon { get; init; }
 
     /// <summary>The greatest distance from the centre to a point of the shape.</summary>
-    private double Reach => _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
+    private double BoundingRadius => _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
 
     public static GeoShape Circle(GeoPoint centre, double radius) => new(centre, isCircle: true, radius, radius);
 
@@ -42,7 +42,7 @@ internal readonly record struct GeoShape
     /// <summary>
     /// Creates the shape for a polygon. Candidates are searched in the circle that encloses its bounds.
     /// </summary>
-    public static GeoShape Of(GeoPolygon polygon)
+    public static GeoShape FromPolygon(GeoPolygon polygon)
     {
         GeoPoint centre = polygon.Centre();
         (double west, double south, double east, double north) = polygon.Bounds;
@@ -84,7 +84,7 @@ internal readonly record struct GeoShape
     public CellList Cells()
     {
         GeoBox bounds = Polygon?.Bounds ?? Bounds();
-        int step = EstimateStep(Reach, Centre.Latitude);
+        int step = EstimateStep(BoundingRadius, Centre.Latitude);
         GeoHash cell = GeoHash.Encode(Centre, step);
         if (step > 1 && !Covers(cell, bounds))
         {

@@ -9,7 +9,7 @@ internal static class FieldBlock
     /// <summary>Wraps a handler so that it gets the options before the block.</summary>
     /// <param name="handler">The command's handler.</param>
     /// <param name="wordsPerField">1, or 2 where each field has a value.</param>
-    public static CommandHandler MovedToEnd(CommandHandler handler, int wordsPerField) => (context, args) =>
+    public static CommandHandler WithOptionsFirst(CommandHandler handler, int wordsPerField) => (context, args) =>
     {
         if (context.Version < GroupVersion.Redis88Details || !TryFind(args, wordsPerField, out int start, out int end)
             || end == args.Count || !IsOption(args, end))

@@ -29,30 +29,30 @@ internal static class HashAccess
         if (!context.TryWrite(key, out hash))
             return false;
         int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
-        if (hash?.Expiry == null || hash.RemoveDue(context.Horizon, budget, context.Keyspace, key) == 0)
+        if (hash?.Expiry == null || hash.RemoveExpired(context.Horizon, budget, context.Keyspace, key) == 0)
             return true;
 
         // Handlers assume that no field they name has expired. Matching other arguments as well is harmless.
         for (int index = 2; index < args.Count && hash.EarliestExpiry < context.Horizon; index++)
         {
-            if (hash.IsDue(args[index], context.Horizon))
+            if (hash.IsExpired(args[index], context.Horizon))
             {
-                context.Keyspace.FieldExpires(key, args[index]);
+                context.Keyspace.OnFieldExpiring(key, args[index]);
                 hash.Remove(args[index]);
             }
         }
 
-        Removed(context, key, hash, "hexpired"u8);
+        OnFieldsRemoved(context, key, hash, "hexpired"u8);
         if (hash.Count == 0)
             hash = null;
         return true;
     }
 
     /// <summary>Publishes the event for modified fields and reschedules their expiry.</summary>
-    public static void Changed(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
+    public static void OnFieldsChanged(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
     {
-        context.Keyspace.WatchFields(key, hash);
-        context.Keyspace.Modified(key, EventClass.Hash, name);
+        context.Keyspace.ScheduleFieldExpiry(key, hash);
+        context.Keyspace.SignalModified(key, EventClass.Hash, name);
     }
 
     /// <summary>As <see cref="TryWrite"/>; an absent hash is created. False after a WRONGTYPE reply.</summary>
@@ -68,9 +68,9 @@ internal static class HashAccess
     }
 
     /// <summary>Publishes the events for removed fields, and deletes the key if the hash is empty.</summary>
-    public static void Removed(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
+    public static void OnFieldsRemoved(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
     {
-        Changed(context, key, hash, name);
+        OnFieldsChanged(context, key, hash, name);
         if (hash.Count > 0)
             return;
         context.Keyspace.Remove(key);

@@ -63,9 +63,9 @@ internal static class HashCommands
             return;
         }
         hash.Set(args[2], args[3], context.Options);
-        context.Keyspace.NoteField(args[2]);
+        context.Keyspace.AddChangedField(args[2]);
         context.Reply.Integer(1);
-        HashAccess.Changed(context, args[1], hash, "hset"u8);
+        HashAccess.OnFieldsChanged(context, args[1], hash, "hset"u8);
     }
 
     private static void HGet(CommandContext context, CommandArgs args)
@@ -90,7 +90,7 @@ internal static class HashCommands
         context.Reply.MapHeader(hash?.CountAt(context.Horizon) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor at = hash.Walk(context.Horizon); at.MoveNext();)
+        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
         {
             context.Reply.BulkString(at.Field);
             context.Reply.BulkString(at.Value);
@@ -104,7 +104,7 @@ internal static class HashCommands
         context.Reply.ArrayHeader(hash?.CountAt(context.Horizon) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor at = hash.Walk(context.Horizon); at.MoveNext();)
+        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
             context.Reply.BulkString(at.Field);
     }
 
@@ -115,7 +115,7 @@ internal static class HashCommands
         context.Reply.ArrayHeader(hash?.CountAt(context.Horizon) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor at = hash.Walk(context.Horizon); at.MoveNext();)
+        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
             context.Reply.BulkString(at.Value);
     }
 
@@ -125,9 +125,9 @@ internal static class HashCommands
             return;
         int removed = 0;
         for (int index = 2; index < args.Count && hash is { Count: > 0 }; index++)
-            removed += context.Keyspace.NoteField(args[index], hash.Remove(args[index])) ? 1 : 0;
+            removed += context.Keyspace.AddChangedField(args[index], hash.Remove(args[index])) ? 1 : 0;
         if (removed > 0)
-            HashAccess.Removed(context, args[1], hash!, "hdel"u8);
+            HashAccess.OnFieldsRemoved(context, args[1], hash!, "hdel"u8);
         context.Reply.Integer(removed);
     }
 
@@ -172,7 +172,7 @@ internal static class HashCommands
         if (!HashAccess.TryWriteOrCreate(context, args, out HashValue hash))
             return false;
         added = SetPairs(context, hash, args, 2);
-        HashAccess.Changed(context, args[1], hash, "hset"u8);
+        HashAccess.OnFieldsChanged(context, args[1], hash, "hset"u8);
         return true;
     }
 
@@ -188,12 +188,12 @@ internal static class HashCommands
             longest = Math.Max(longest, args[index].Length);
             size += ListPack.SizeOf(args[index]);
         }
-        hash.Expect(longest, size, context.Options);
+        hash.PrepareForInsert(longest, size, context.Options);
         int added = 0;
         for (int index = first; index < args.Count; index += 2)
         {
             added += hash.Set(args[index], args[index + 1], context.Options, keepExpiry) ? 1 : 0;
-            context.Keyspace.NoteField(args[index]);
+            context.Keyspace.AddChangedField(args[index]);
         }
         return added;
     }

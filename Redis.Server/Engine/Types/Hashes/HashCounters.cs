@@ -75,7 +75,7 @@ internal static class HashCounters
         if (!HashAccess.TryWriteOrCreate(context, args, out HashValue hash))
             return;
         hash.Set(args[2], value, context.Options, keepExpiry: true);
-        context.Keyspace.NoteField(args[2]);
-        context.Keyspace.Modified(args[1], EventClass.Hash, name);
+        context.Keyspace.AddChangedField(args[2]);
+        context.Keyspace.SignalModified(args[1], EventClass.Hash, name);
     }
 }

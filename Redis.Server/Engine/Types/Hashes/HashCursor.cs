@@ -40,16 +40,16 @@ internal ref struct HashCursor
     }
 
     public readonly PackedElement Field =>
-        _table == null ? _pack[_current] : PackedElement.OfBytes(_table.KeyArrayAt(_current));
+        _table == null ? _pack[_current] : PackedElement.FromBytes(_table.KeyArrayAt(_current));
 
     public readonly PackedElement Value =>
-        _table == null ? _pack[_pack.Next(_current)] : PackedElement.OfBytes(_table.ValueAt(_current));
+        _table == null ? _pack[_pack.Next(_current)] : PackedElement.FromBytes(_table.ValueAt(_current));
 
     public bool MoveNext()
     {
         while (Step())
         {
-            if (_expiry == null || !IsDue())
+            if (_expiry == null || !IsExpired())
                 return true;
         }
         return false;
@@ -66,9 +66,9 @@ internal ref struct HashCursor
         return true;
     }
 
-    private readonly bool IsDue()
+    private readonly bool IsExpired()
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        return _expiry!.IsDue(Field.AsText(scratch), _now);
+        return _expiry!.IsExpired(Field.AsText(scratch), _now);
     }
 }

@@ -6,12 +6,12 @@ namespace Redis.Server.Engine;
 internal static class HashExpiryCommands
 {
     /// <summary>The latest time a field may expire, in milliseconds (Redis's HFE_MAX_ABS_TIME_MSEC).</summary>
-    public const long LatestTime = 0xFFFF_FFFF_FFFE >> 2;
+    public const long MaxExpiryTime = 0xFFFF_FFFF_FFFE >> 2;
 
     private const long NoField = -2;
     private const long NoExpiry = -1;
-    private const long Refused = 0;
-    private const long Done = 1;
+    private const long ConditionNotMet = 0;
+    private const long Updated = 1;
     private const long Deleted = 2;
 
     private const CommandFlags ReadFlags = CommandFlags.ReadOnly | CommandFlags.Fast;
@@ -42,7 +42,7 @@ internal static class HashExpiryCommands
     }
 
     private static Command ExpireRow(string name, CommandHandler handler) =>
-        new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.MovedToEnd(handler, 1),
+        new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.WithOptionsFirst(handler, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
         { DeniesOomBefore = GroupVersion.Redis88Details };
 
@@ -78,11 +78,11 @@ internal static class HashExpiryCommands
         {
             bool exists = hash != null && hash.Contains(args[index], context.Horizon);
             bool isCleared = exists && hash!.ClearExpiry(args[index]);
-            isChanged |= context.Keyspace.NoteField(args[index], isCleared);
-            context.Reply.Integer(!exists ? NoField : isCleared ? Done : NoExpiry);
+            isChanged |= context.Keyspace.AddChangedField(args[index], isCleared);
+            context.Reply.Integer(!exists ? NoField : isCleared ? Updated : NoExpiry);
         }
         if (isChanged)
-            HashAccess.Changed(context, args[1], hash!, "hpersist"u8);
+            HashAccess.OnFieldsChanged(context, args[1], hash!, "hpersist"u8);
     }
 
     private static void Expire(CommandContext context, CommandArgs args, long from, long unit)
@@ -102,15 +102,15 @@ internal static class HashExpiryCommands
         for (int index = fields + 2; index < args.Count; index++)
         {
             long outcome = hash == null ? NoField : ExpireField(context, hash, args[index], time, condition);
-            context.Keyspace.NoteField(args[index], outcome is Done or Deleted);
-            isSet |= outcome == Done;
+            context.Keyspace.AddChangedField(args[index], outcome is Updated or Deleted);
+            isSet |= outcome == Updated;
             isDeleted |= outcome == Deleted;
             context.Reply.Integer(outcome);
         }
         if (isSet)
-            HashAccess.Changed(context, args[1], hash!, "hexpire"u8);
+            HashAccess.OnFieldsChanged(context, args[1], hash!, "hexpire"u8);
         if (isDeleted)
-            HashAccess.Removed(context, args[1], hash!, "hdel"u8);
+            HashAccess.OnFieldsRemoved(context, args[1], hash!, "hdel"u8);
     }
 
     private static long ExpireField(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time,
@@ -129,14 +129,14 @@ internal static class HashExpiryCommands
             _ => true,
         };
         if (!isMet)
-            return Refused;
+            return ConditionNotMet;
         if (time <= context.Horizon)
         {
             hash.Remove(field);
             return Deleted;
         }
         hash.SetExpiry(field, time);
-        return Done;
+        return Updated;
     }
 
     private static void ReplyTimes(CommandContext context, CommandArgs args, long from, long unit)
@@ -173,7 +173,7 @@ internal static class HashExpiryCommands
             context.Reply.Error("ERR invalid expire time, must be >= 0"u8);
             return false;
         }
-        if (time > LatestTime / unit || time * unit > LatestTime - from)
+        if (time > MaxExpiryTime / unit || time * unit > MaxExpiryTime - from)
         {
             string name = System.Text.Encoding.ASCII.GetString(args[0]).ToLowerInvariant();
             context.Reply.Error($"ERR invalid expire time in '{name}' command");

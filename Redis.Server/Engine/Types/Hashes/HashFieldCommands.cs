@@ -7,10 +7,10 @@ internal static class HashFieldCommands
     [
         new("hgetdel", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HGetDel,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Since = GroupVersion.Streams },
-        new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.MovedToEnd(HGetEx, 1),
+        new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.WithOptionsFirst(HGetEx, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { Since = GroupVersion.Streams },
         new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
-            FieldBlock.MovedToEnd(HSetEx, 2),
+            FieldBlock.WithOptionsFirst(HSetEx, 2),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update)) { Since = GroupVersion.Streams },
     ];
 
@@ -36,11 +36,11 @@ internal static class HashFieldCommands
         for (int index = 4; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
-            isDeleted |= context.Keyspace.NoteField(args[index], hash is { Count: > 0 } && hash.Remove(args[index]));
+            isDeleted |= context.Keyspace.AddChangedField(args[index], hash is { Count: > 0 } && hash.Remove(args[index]));
         }
 
         if (isDeleted)
-            HashAccess.Removed(context, args[1], hash!, "hdel"u8);
+            HashAccess.OnFieldsRemoved(context, args[1], hash!, "hdel"u8);
     }
 
     private static void HGetEx(CommandContext context, CommandArgs args)
@@ -62,15 +62,15 @@ internal static class HashFieldCommands
             HashCommands.ReplyField(context, hash, args[index]);
             if (hash is { Count: > 0 } && hash.Contains(args[index], context.Horizon))
             {
-                isChanged |= persists ? context.Keyspace.NoteField(args[index], hash.ClearExpiry(args[index]))
+                isChanged |= persists ? context.Keyspace.AddChangedField(args[index], hash.ClearExpiry(args[index]))
                     : expires && Expire(context, hash, args[index], time);
             }
         }
 
         if (isChanged && persists)
-            HashAccess.Changed(context, args[1], hash!, "hpersist"u8);
+            HashAccess.OnFieldsChanged(context, args[1], hash!, "hpersist"u8);
         else if (isChanged)
-            TellExpiry(context, args[1], hash!, time);
+            NotifyExpiry(context, args[1], hash!, time);
     }
 
     private static void HSetEx(CommandContext context, CommandArgs args)
@@ -89,12 +89,12 @@ internal static class HashFieldCommands
 
         HashAccess.TryWriteOrCreate(context, args, out HashValue hash);
         HashCommands.SetPairs(context, hash, args, options.First, options.KeepsExpiry);
-        HashAccess.Changed(context, args[1], hash, "hset"u8);
+        HashAccess.OnFieldsChanged(context, args[1], hash, "hset"u8);
         if (options.Time is { } time)
         {
             for (int index = options.First; index < args.Count; index += 2)
                 Expire(context, hash, args[index], time);
-            TellExpiry(context, args[1], hash, time);
+            NotifyExpiry(context, args[1], hash, time);
         }
 
         context.Reply.Integer(1);
@@ -107,15 +107,15 @@ internal static class HashFieldCommands
             hash.SetExpiry(field, time);
         else if (hash.Count > 0)
             hash.Remove(field);
-        return context.Keyspace.NoteField(field);
+        return context.Keyspace.AddChangedField(field);
     }
 
-    private static void TellExpiry(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, long time)
+    private static void NotifyExpiry(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, long time)
     {
         if (time > context.Horizon)
-            HashAccess.Changed(context, key, hash, "hexpire"u8);
+            HashAccess.OnFieldsChanged(context, key, hash, "hexpire"u8);
         else
-            HashAccess.Removed(context, key, hash, "hdel"u8);
+            HashAccess.OnFieldsRemoved(context, key, hash, "hdel"u8);
     }
 
     private static bool IsMet(CommandContext context, HashValue? hash, CommandArgs args, SetOptions options)

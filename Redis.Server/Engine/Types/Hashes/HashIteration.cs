@@ -82,7 +82,7 @@ internal static class HashIteration
     private static void ReplyWithRepeats(CommandContext context, HashValue hash, long count, bool hasValues)
     {
         ReplyHeader(context.Reply, count, hasValues);
-        DeterministicRandom random = context.RandomOfReply;
+        DeterministicRandom random = context.RandomForReply;
         for (int firstLive = 0; count > 0 && !context.Reply.IsMuted; count--)
             ReplyField(context.Reply, RandomField(context, hash, random, ref firstLive), hasValues);
     }
@@ -93,7 +93,7 @@ internal static class HashIteration
         ReplyHeader(context.Reply, Math.Min(count, size), hasValues);
         if (count >= size)
         {
-            for (HashCursor at = hash.Walk(context.Horizon); at.MoveNext();)
+            for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
                 ReplyField(context.Reply, new HashField(at.Field, at.Value), hasValues);
             return;
         }
@@ -103,7 +103,7 @@ internal static class HashIteration
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
         if (drawsByIndex && size < hash.Count && size - count >= hash.Count / 8)
         {
-            ReplySkippingDue(context, hash, (int)count, hasValues);
+            ReplySkippingExpired(context, hash, (int)count, hasValues);
             return;
         }
         IReadOnlySet<int> picked = Sample.Distinct(context.Random, (int)count, size);
@@ -113,7 +113,7 @@ internal static class HashIteration
                 ReplyField(context.Reply, hash.FieldAt(index), hasValues);
             return;
         }
-        HashCursor next = hash.Walk(context.Horizon);
+        HashCursor next = hash.EnumerateFields(context.Horizon);
         for (int index = 0; next.MoveNext(); index++)
         {
             if (picked.Contains(index))
@@ -124,14 +124,14 @@ internal static class HashIteration
     /// <summary>
     /// Samples until it has enough distinct unexpired fields. About one draw in eight succeeds at worst.
     /// </summary>
-    private static void ReplySkippingDue(CommandContext context, HashValue hash, int count, bool hasValues)
+    private static void ReplySkippingExpired(CommandContext context, HashValue hash, int count, bool hasValues)
     {
         HashSet<int> picked = new(count);
         while (picked.Count < count)
         {
             int index = context.Random.Next(hash.Count);
             HashField field = hash.FieldAt(index);
-            if (!hash.IsDue(field.Name.Text, context.Horizon) && picked.Add(index))
+            if (!hash.IsExpired(field.Name.Text, context.Horizon) && picked.Add(index))
                 ReplyField(context.Reply, field, hasValues);
         }
     }
@@ -150,10 +150,10 @@ internal static class HashIteration
         for (int tries = 0; tries < MaxTries; tries++)
         {
             HashField field = hash.FieldAt(random.Next(hash.Count));
-            if (!hash.IsDue(field.Name.AsText(scratch), context.Horizon))
+            if (!hash.IsExpired(field.Name.AsText(scratch), context.Horizon))
                 return field;
         }
-        while (hash.IsDue(hash.FieldAt(firstLive).Name.AsText(scratch), context.Horizon))
+        while (hash.IsExpired(hash.FieldAt(firstLive).Name.AsText(scratch), context.Horizon))
             firstLive++;
         return hash.FieldAt(firstLive);
     }
@@ -165,7 +165,7 @@ internal static class HashIteration
         int place = context.Reply.BeginDeferred();
         int count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        for (HashCursor at = hash.Walk(context.Horizon); at.MoveNext();)
+        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
         {
             ReadOnlySpan<byte> name = at.Field.AsText(scratch);
             if (!options.Matches(name))
@@ -180,7 +180,7 @@ internal static class HashIteration
 
     private static void ScanTable(CommandContext context, HashValue hash, ScanOptions options)
     {
-        List<int> found = CollectionScan.Collect(options, context.Reply.Speaks70 ? hash.ScanBuckets : hash.Scan,
+        List<int> found = CollectionScan.Collect(options, context.Reply.UsesRedis70Format ? hash.ScanBuckets : hash.Scan,
             out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);
         int place = context.Reply.BeginDeferred();
@@ -188,7 +188,7 @@ internal static class HashIteration
         foreach (int index in found)
         {
             HashField pair = hash.FieldAt(index);
-            if (!options.Matches(pair.Name.Text) || hash.IsDue(pair.Name.Text, context.Horizon))
+            if (!options.Matches(pair.Name.Text) || hash.IsExpired(pair.Name.Text, context.Horizon))
                 continue;
             context.Reply.BulkString(pair.Name);
             if (!options.OmitsValues)

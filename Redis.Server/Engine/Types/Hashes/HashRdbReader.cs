@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 internal sealed class HashRdbReader(DataOptions options)
 {
     // A length that exceeds every listpack limit.
-    private const int Endless = int.MaxValue;
+    private const int OversizedLength = int.MaxValue;
 
     private readonly ListPackReader _listPack = new();
     private readonly ZipListReader _zipList = new();
@@ -18,14 +18,14 @@ internal sealed class HashRdbReader(DataOptions options)
         RdbType.HashZipMap => ReadPackedHash(input, _zipMap, expires: false),
         RdbType.HashListPackExpiry => ReadPackedHash(input, _listPack, expires: true),
         RdbType.HashMetadata => ReadHashWithExpiry(input),
-        _ => ReadOfValkey(input),
+        _ => ReadValkeyHash(input),
     };
 
     private HashValue CreateHash(int count)
     {
         HashValue hash = new();
         if (count > options.HashMaxListpackEntries)
-            hash.Expect(Endless, 0, options);
+            hash.PrepareForInsert(OversizedLength, 0, options);
         return hash;
     }
 
@@ -33,13 +33,13 @@ internal sealed class HashRdbReader(DataOptions options)
     private byte[] ReadField(RdbInput input, HashValue hash)
     {
         byte[] field = input.ReadString();
-        return hash.Set(field, input.ReadString(), options) ? field : throw input.Damaged("A hash has a field twice");
+        return hash.Set(field, input.ReadString(), options) ? field : throw input.CorruptionError("A hash has a field twice");
     }
 
     private HashValue ReadHash(RdbInput input, RdbOrigin origin)
     {
         int count = input.ReadCount();
-        HashValue hash = CreateHash(origin == RdbOrigin.Snapshot ? Endless : count);
+        HashValue hash = CreateHash(origin == RdbOrigin.Snapshot ? OversizedLength : count);
         for (int left = count; left > 0; left--)
             ReadField(input, hash);
 
@@ -51,7 +51,7 @@ internal sealed class HashRdbReader(DataOptions options)
         byte[] bytes = input.ReadString();
         ListPack pack = input.LoadPack(bytes);
         if (pack.Count % 2 != 0)
-            throw input.Damaged("A hash has a field without value");
+            throw input.CorruptionError("A hash has a field without value");
         bool isKept = origin == RdbOrigin.Snapshot
             || (origin == RdbOrigin.Redis && pack.Count / 2 <= options.HashMaxListpackEntries);
         return isKept ? HashValue.FromPack(pack) : UnpackHash(input, bytes, _listPack, expires: false);
@@ -76,13 +76,13 @@ internal sealed class HashRdbReader(DataOptions options)
         DataOptions limits = reader is ZipMapReader ? options : new DataOptions
         {
             HashMaxListpackEntries = options.HashMaxListpackEntries,
-            HashMaxListpackValue = Endless,
+            HashMaxListpackValue = OversizedLength,
         };
         while (reader.TryNext(out ReadOnlySpan<byte> next))
         {
             byte[] field = next.ToArray();
             if (!hash.Set(field, reader.Next(), limits))
-                throw input.Damaged("A hash has a field twice");
+                throw input.CorruptionError("A hash has a field twice");
             if (expires && Protocol.Numbers.TryParseInteger(reader.Next(), out long time) && time > 0)
                 hash.SetExpiry(field, time);
         }
@@ -106,7 +106,7 @@ internal sealed class HashRdbReader(DataOptions options)
         return hash;
     }
 
-    private HashValue ReadOfValkey(RdbInput input)
+    private HashValue ReadValkeyHash(RdbInput input)
     {
         int count = input.ReadCount();
         HashValue hash = CreateHash(count);

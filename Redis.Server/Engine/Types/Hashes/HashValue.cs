@@ -22,7 +22,7 @@ internal sealed class HashValue : RedisObject
 
     public override RedisType Type => RedisType.Hash;
 
-    public override ValueForms Forms => HashForms.Instance;
+    public override ValueSerializer Serializer => HashSerializer.Instance;
 
     public override string Encoding => _table != null ? "hashtable" : _expiry == null ? "listpack" : "listpackex";
 
@@ -41,24 +41,24 @@ internal sealed class HashValue : RedisObject
     public static HashValue FromPack(ListPack pack) => new(pack);
 
     /// <summary>Counts the fields that have not expired at <paramref name="now"/>.</summary>
-    public int CountAt(long now) => _expiry == null ? Count : Count - _expiry.CountDue(now);
+    public int CountAt(long now) => _expiry == null ? Count : Count - _expiry.CountExpired(now);
 
     public override long EarliestExpiry => _expiry?.Earliest ?? long.MaxValue;
 
-    public override bool IsGoneAt(long now) => _expiry != null && CountAt(now) == 0;
+    public override bool IsFullyExpiredAt(long now) => _expiry != null && CountAt(now) == 0;
 
     /// <summary>Gets a field's value. Returns false if the field is absent or expired.</summary>
     public bool TryGet(ReadOnlySpan<byte> field, long now, out PackedElement value)
     {
         value = default;
-        if (IsDue(field, now))
+        if (IsExpired(field, now))
             return false;
         if (_table != null)
         {
             ref byte[] found = ref _table.Find(field);
             if (Unsafe.IsNullRef(ref found))
                 return false;
-            value = PackedElement.OfBytes(found);
+            value = PackedElement.FromBytes(found);
             return true;
         }
         int position = Find(field);
@@ -69,7 +69,7 @@ internal sealed class HashValue : RedisObject
     }
 
     public bool Contains(ReadOnlySpan<byte> field, long now) =>
-        !IsDue(field, now) && (_table?.Contains(field) ?? Find(field) != ListPack.None);
+        !IsExpired(field, now) && (_table?.Contains(field) ?? Find(field) != ListPack.None);
 
     /// <summary>
     /// Sets a field and returns whether it is new. Its expiry is removed unless <paramref name="keepExpiry"/> is true.
@@ -89,13 +89,13 @@ internal sealed class HashValue : RedisObject
         int position = Find(field);
         if (position != ListPack.None)
         {
-            _pack.Replace(_pack.Next(position), PackedElement.Of(value));
+            _pack.Replace(_pack.Next(position), PackedElement.FromText(value));
         }
         else
         {
             _pack.Reserve(ListPack.SizeOf(field) + ListPack.SizeOf(value));
-            _pack.Append(PackedElement.Of(field));
-            _pack.Append(PackedElement.Of(value));
+            _pack.Append(PackedElement.FromText(field));
+            _pack.Append(PackedElement.FromText(value));
         }
 
         // Check even if no field was added, because the limit may have been lowered.
@@ -108,7 +108,7 @@ internal sealed class HashValue : RedisObject
     /// Prepares for a command's pairs: converts to a hash table if the longest exceeds the limit, as Redis does, or
     /// else reserves <paramref name="size"/> bytes in an empty listpack.
     /// </summary>
-    public void Expect(int longest, int size, DataOptions options)
+    public void PrepareForInsert(int longest, int size, DataOptions options)
     {
         if (_table == null && longest > options.HashMaxListpackValue)
             ConvertToTable();
@@ -150,12 +150,12 @@ internal sealed class HashValue : RedisObject
     /// Removes at most <paramref name="budget"/> fields that have expired at <paramref name="now"/>, earliest first,
     /// and reports each to the keyspace. Returns their number.
     /// </summary>
-    public int RemoveDue(long now, int budget, Keyspace keyspace, ReadOnlySpan<byte> key)
+    public int RemoveExpired(long now, int budget, Keyspace keyspace, ReadOnlySpan<byte> key)
     {
         int removed = 0;
         for (; removed < budget && _expiry != null && _expiry.Earliest < now; removed++)
         {
-            keyspace.FieldExpires(key, _expiry.EarliestName);
+            keyspace.OnFieldExpiring(key, _expiry.EarliestName);
             Remove(_expiry.EarliestName);
         }
 
@@ -166,7 +166,7 @@ internal sealed class HashValue : RedisObject
     /// Enumerates the fields that have not expired at <paramref name="now"/>, in insertion order unless some were
     /// removed.
     /// </summary>
-    public HashCursor Walk(long now) =>
+    public HashCursor EnumerateFields(long now) =>
         _table == null ? new HashCursor(_pack, _expiry, now) : new HashCursor(_table, _expiry, now);
 
     /// <summary>Returns the field at an index, even if it has expired.</summary>
@@ -174,8 +174,8 @@ internal sealed class HashValue : RedisObject
     {
         if (_table != null)
         {
-            return new HashField(PackedElement.OfBytes(_table.KeyArrayAt(index)),
-                PackedElement.OfBytes(_table.ValueAt(index)));
+            return new HashField(PackedElement.FromBytes(_table.KeyArrayAt(index)),
+                PackedElement.FromBytes(_table.ValueAt(index)));
         }
 
         int position = _pack.Seek(index * 2);
@@ -189,7 +189,7 @@ internal sealed class HashValue : RedisObject
     public ulong ScanBuckets(ulong cursor, List<int> found) => _table!.ScanBuckets(cursor, found);
 
     /// <summary>Whether the field has expired at <paramref name="now"/>.</summary>
-    public bool IsDue(ReadOnlySpan<byte> field, long now) => _expiry != null && _expiry.IsDue(field, now);
+    public bool IsExpired(ReadOnlySpan<byte> field, long now) => _expiry != null && _expiry.IsExpired(field, now);
 
     public override RedisObject Clone()
     {
@@ -205,14 +205,14 @@ internal sealed class HashValue : RedisObject
         _table == null
             ? Clone() : new HashValue(default(ListPack)) { _table = _table.Freeze(), _expiry = _expiry?.Clone() };
 
-    public override PackedForm Pack() =>
-        _table == null && _expiry == null ? new PackedForm(RecordKind.Hash, _pack.Bytes) : default;
+    public override PackedValue Pack() =>
+        _table == null && _expiry == null ? new PackedValue(RecordKind.Hash, _pack.Bytes) : default;
 
-    public override void LeaveRecord() => _pack.LeaveArray();
+    public override void DetachFromRecord() => _pack.Detach();
 
     public override void AddTo(ref Digest digest)
     {
-        for (HashCursor at = Walk(long.MinValue); at.MoveNext();)
+        for (HashCursor at = EnumerateFields(long.MinValue); at.MoveNext();)
             AddField(ref digest, new HashField(at.Field, at.Value));
     }
 
@@ -237,7 +237,7 @@ internal sealed class HashValue : RedisObject
         return name.Length + length;
     }
 
-    private int Find(ReadOnlySpan<byte> field) => _pack.Find(PackedElement.Of(field), _pack.First, skip: 1);
+    private int Find(ReadOnlySpan<byte> field) => _pack.Find(PackedElement.FromText(field), _pack.First, skip: 1);
 
     private bool SetInTable(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
     {

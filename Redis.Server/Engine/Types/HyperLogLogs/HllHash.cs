@@ -15,7 +15,7 @@ internal static class HllHash
     {
         ulong hash = Murmur64A(element);
         int register = (int)(hash & (HyperLogLog.Registers - 1));
-        ulong rest = (hash >> HyperLogLog.RegisterBits) | (1UL << HyperLogLog.RestBits);
+        ulong rest = (hash >> HyperLogLog.RegisterBits) | (1UL << HyperLogLog.RemainingBits);
         return (register, (byte)(BitOperations.TrailingZeroCount(rest) + 1));
     }
 

@@ -58,7 +58,7 @@ internal static class HllSparse
             return HllChange.NeedsDense;
 
         if (!TryFind(bytes.AsSpan(start, end - start), index, out Run run, out int previous))
-            return HllChange.Damaged;
+            return HllChange.Corrupt;
 
         if (run.Value >= value)
             return HllChange.None;
@@ -190,5 +190,5 @@ internal enum HllChange
     NeedsDense,
 
     /// <summary>The registers are corrupt.</summary>
-    Damaged,
+    Corrupt,
 }

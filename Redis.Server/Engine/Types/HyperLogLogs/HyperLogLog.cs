@@ -15,14 +15,14 @@ internal static class HyperLogLog
     public const int Registers = 1 << RegisterBits;
 
     /// <summary>Bits of the hash that are left to count zeros in.</summary>
-    public const int RestBits = 64 - RegisterBits;
+    public const int RemainingBits = 64 - RegisterBits;
 
     public const int HeaderLength = 16;
 
     public const int DenseLength = HeaderLength + (Registers * HllDense.BitsPerRegister / 8);
 
-    private const int EncodingAt = 4;
-    private const int CachedAt = 8;
+    private const int EncodingOffset = 4;
+    private const int CardinalityOffset = 8;
     private const byte Dense = 0;
     private const byte Sparse = 1;
     private const byte Stale = 0x80;
@@ -45,31 +45,31 @@ internal static class HyperLogLog
     public static bool IsValid(ReadOnlySpan<byte> value)
         => value.Length >= HeaderLength
             && value.StartsWith("HYLL"u8)
-            && value[EncodingAt] <= Sparse
-            && (value[EncodingAt] != Dense || value.Length == DenseLength);
+            && value[EncodingOffset] <= Sparse
+            && (value[EncodingOffset] != Dense || value.Length == DenseLength);
 
-    public static bool IsSparse(ReadOnlySpan<byte> value) => value[EncodingAt] == Sparse;
+    public static bool IsSparse(ReadOnlySpan<byte> value) => value[EncodingOffset] == Sparse;
 
     /// <summary>Marks the cached cardinality as stale.</summary>
-    public static void Invalidate(Span<byte> value) => value[CachedAt + 7] |= Stale;
+    public static void Invalidate(Span<byte> value) => value[CardinalityOffset + 7] |= Stale;
 
     /// <summary>The cached cardinality, unless it is stale.</summary>
     public static bool TryGetCached(ReadOnlySpan<byte> value, out ulong cardinality)
     {
-        cardinality = BinaryPrimitives.ReadUInt64LittleEndian(value[CachedAt..]);
-        return (value[CachedAt + 7] & Stale) == 0;
+        cardinality = BinaryPrimitives.ReadUInt64LittleEndian(value[CardinalityOffset..]);
+        return (value[CardinalityOffset + 7] & Stale) == 0;
     }
 
     /// <summary>Stores the cardinality.</summary>
     public static void Cache(Span<byte> value, ulong cardinality) =>
-        BinaryPrimitives.WriteUInt64LittleEndian(value[CachedAt..], cardinality);
+        BinaryPrimitives.WriteUInt64LittleEndian(value[CardinalityOffset..], cardinality);
 
     /// <summary>Converts a sparse HyperLogLog to a dense one; null if it is corrupt.</summary>
     public static byte[]? ToDense(ReadOnlySpan<byte> sparse)
     {
         byte[] dense = new byte[DenseLength];
         sparse[..HeaderLength].CopyTo(dense);
-        dense[EncodingAt] = Dense;
+        dense[EncodingOffset] = Dense;
         Span<byte> registers = dense.AsSpan(HeaderLength);
         foreach (HllSparse.Run run in new HllSparse.Runs(sparse[HeaderLength..]))
         {
@@ -142,7 +142,7 @@ internal static class HyperLogLog
     private static void WriteHeader(Span<byte> bytes, byte encoding)
     {
         "HYLL"u8.CopyTo(bytes);
-        bytes[EncodingAt] = encoding;
+        bytes[EncodingOffset] = encoding;
     }
 
     /// <summary>
@@ -151,8 +151,8 @@ internal static class HyperLogLog
     private static ulong Estimate(ReadOnlySpan<int> histogram)
     {
         const double m = Registers;
-        double z = m * Tau((m - histogram[RestBits + 1]) / m);
-        for (int j = RestBits; j >= 1; j--)
+        double z = m * Tau((m - histogram[RemainingBits + 1]) / m);
+        for (int j = RemainingBits; j >= 1; j--)
         {
             z += histogram[j];
             z *= 0.5;

@@ -36,7 +36,7 @@ internal static class HyperLogLogCommands
             return;
         bool isNew = value.IsNone;
         HyperLogLogEditor editor = new(
-            isNew ? HyperLogLog.Create() : context.Keyspace.BufferForChange(value, 0, value.Length)[..value.Length],
+            isNew ? HyperLogLog.Create() : context.Keyspace.BufferForWrite(value, 0, value.Length)[..value.Length],
             context.Options.HllSparseMaxBytes);
         bool isRaised = isNew;
         bool isDamaged = false;
@@ -45,7 +45,7 @@ internal static class HyperLogLogCommands
             (int register, byte count) = HllHash.Locate(args[i]);
             HllChange change = editor.Raise(register, count);
             isRaised |= change == HllChange.Raised;
-            isDamaged = change == HllChange.Damaged;
+            isDamaged = change == HllChange.Corrupt;
         }
 
         if (isRaised && !isDamaged)
@@ -59,7 +59,7 @@ internal static class HyperLogLogCommands
         }
 
         if (isRaised)
-            context.Keyspace.Modified(args[1], EventClass.String, "pfadd"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.String, "pfadd"u8);
         context.Reply.Integer(isRaised);
     }
 
@@ -90,7 +90,7 @@ internal static class HyperLogLogCommands
                 return;
             }
 
-            context.HasFindings = context.MayHaveFindings;
+            context.NeedsWriteBack = context.MayWriteBack;
             if (context.IsApplying)
                 StoreEstimate(context, args[1], cardinality);
         }
@@ -105,7 +105,7 @@ internal static class HyperLogLogCommands
         byte[] bytes = value.Buffer[..value.Length].ToArray();
         HyperLogLog.Cache(bytes, cardinality);
         context.Keyspace.Store(entry, RedisValue.FromBuffer(bytes, bytes.Length));
-        context.Keyspace.Modified(key);
+        context.Keyspace.SignalModified(key);
     }
 
     public static void PfMerge(CommandContext context, CommandArgs args)
@@ -120,7 +120,7 @@ internal static class HyperLogLogCommands
 
         HyperLogLogEditor editor = new(
             value.IsNone ? HyperLogLog.Create()
-                : context.Keyspace.BufferForChange(value, 0, value.Length)[..value.Length],
+                : context.Keyspace.BufferForWrite(value, 0, value.Length)[..value.Length],
                 context.Options.HllSparseMaxBytes);
         if (anyDense && !editor.TryMakeDense())
         {
@@ -136,7 +136,7 @@ internal static class HyperLogLogCommands
 
         HyperLogLog.Invalidate(editor.Value);
         Store(context, args[1], entry, editor);
-        context.Keyspace.Modified(args[1], EventClass.String, "pfadd"u8);
+        context.Keyspace.SignalModified(args[1], EventClass.String, "pfadd"u8);
         context.Reply.Ok();
     }
 

@@ -32,7 +32,7 @@ internal ref struct HyperLogLogEditor
         int end = _value.Length;
         HllChange change = HllSparse.Raise(_copy!, HyperLogLog.HeaderLength, ref end, register, count, _maxSparse);
         if (change == HllChange.NeedsDense)
-            return TryMakeDense() ? RaiseDense(register, count) : HllChange.Damaged;
+            return TryMakeDense() ? RaiseDense(register, count) : HllChange.Corrupt;
         _value = _copy.AsSpan(0, end);
         if (change == HllChange.Raised)
             HyperLogLog.Invalidate(_value);
@@ -54,11 +54,11 @@ internal ref struct HyperLogLogEditor
     private readonly HllChange RaiseDense(int register, byte count)
         => HllDense.Raise(_value[HyperLogLog.HeaderLength..], register, count) ? HllChange.Raised : HllChange.None;
 
-    private void Reserve(int room)
+    private void Reserve(int extraBytes)
     {
-        if (_copy != null && _copy.Length - _value.Length >= room)
+        if (_copy != null && _copy.Length - _value.Length >= extraBytes)
             return;
-        _copy = new byte[_value.Length + room + (_value.Length / 2)];
+        _copy = new byte[_value.Length + extraBytes + (_value.Length / 2)];
         _value.CopyTo(_copy);
         _value = _copy.AsSpan(0, _value.Length);
     }

@@ -3,23 +3,23 @@ namespace Redis.Server.Engine;
 /// <summary>List commands that wait for an element: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BLMPOP.</summary>
 internal static class BlockingListCommands
 {
-    private const KeyFlags Taken = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
-    private const KeyFlags Given = KeyFlags.ReadWrite | KeyFlags.Insert;
+    private const KeyFlags SourceKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
+    private const KeyFlags DestinationKeyFlags = KeyFlags.ReadWrite | KeyFlags.Insert;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("blpop", -3, CommandFlags.Write | CommandFlags.Blocking, AclCategories.List, BLPop,
-            Keys.Range(1, -2, Taken)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
         new("brpop", -3, CommandFlags.Write | CommandFlags.Blocking, AclCategories.List, BRPop,
-            Keys.Range(1, -2, Taken)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
         new("blmove", 6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Blocking, AclCategories.List, BLMove,
-            Keys.At(1, Taken), Keys.At(2, Given)) { InScriptsSince = GroupVersion.Streams },
+            Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags)) { InScriptsSince = GroupVersion.Streams },
         new("brpoplpush", 4, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Blocking, AclCategories.List,
             BRPopLPush,
-            Keys.At(1, Taken), Keys.At(2, Given)) { InScriptsSince = GroupVersion.Streams },
+            Keys.At(1, SourceKeyFlags), Keys.At(2, DestinationKeyFlags)) { InScriptsSince = GroupVersion.Streams },
         new("blmpop", -5, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.List,
             BLMPop,
-            Keys.Counted(2, Taken)),
+            Keys.Counted(2, SourceKeyFlags)),
     ];
 
     private static void BLPop(CommandContext context, CommandArgs args) => Pop(context, args, ListEnd.Head);
@@ -40,7 +40,7 @@ internal static class BlockingListCommands
 
     private static void BLMPop(CommandContext context, CommandArgs args)
     {
-        if (!ListPops.TryParseMultiple(context, args, 2, out ListPops.Multiple pop)
+        if (!ListPops.TryParseMultiple(context, args, 2, out ListPops.MultiPopArguments pop)
             || !TimeoutArgument.TryParse(context, args[1], out long deadline))
         {
             return;

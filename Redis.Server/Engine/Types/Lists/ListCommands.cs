@@ -118,7 +118,7 @@ internal static class ListCommands
         }
         list.Replace(at, args[3], context.Options);
         context.Reply.Ok();
-        context.Keyspace.Modified(args[1], EventClass.List, "lset"u8);
+        context.Keyspace.SignalModified(args[1], EventClass.List, "lset"u8);
     }
 
     private static void LInsert(CommandContext context, CommandArgs args)
@@ -136,7 +136,7 @@ internal static class ListCommands
             context.Reply.Integer(0);
             return;
         }
-        PackedElement pivot = PackedElement.Of(args[3]);
+        PackedElement pivot = PackedElement.FromText(args[3]);
         QuickListCursor at = list.First;
         while (at.IsValid && !at.Element.Equals(pivot))
             at = at.Next();
@@ -146,7 +146,7 @@ internal static class ListCommands
             return;
         }
         list.Insert(at, args[4], isAfter, context.Options);
-        context.Keyspace.Modified(args[1], EventClass.List, "linsert"u8);
+        context.Keyspace.SignalModified(args[1], EventClass.List, "linsert"u8);
         context.Reply.Integer(list.Count);
     }
 
@@ -154,9 +154,9 @@ internal static class ListCommands
     {
         if (!context.TryInteger(args[2], out long maxCount))
             return;
-        if (maxCount == long.MinValue && context.Version >= GroupVersion.LeastCounts && !context.IsFromSource)
+        if (maxCount == long.MinValue && context.Version >= GroupVersion.LremMinCount && !context.IsFromSource)
         {
-            context.Reply.Error(Errors.NotLeast);
+            context.Reply.Error(Errors.NotNegatable);
             return;
         }
 
@@ -169,7 +169,7 @@ internal static class ListCommands
         }
         bool isForward = maxCount >= 0;
         ulong left = maxCount == 0 ? ulong.MaxValue : isForward ? (ulong)maxCount : 0 - (ulong)maxCount;
-        PackedElement element = PackedElement.Of(args[3]);
+        PackedElement element = PackedElement.FromText(args[3]);
         QuickListCursor at = list.At(isForward ? ListEnd.Head : ListEnd.Tail);
         long removed = 0;
         while (at.IsValid && left > 0)
@@ -184,7 +184,7 @@ internal static class ListCommands
             left--;
         }
         if (removed > 0)
-            ListPops.Removed(context, args[1], list, "lrem"u8);
+            ListPops.OnElementsRemoved(context, args[1], list, "lrem"u8);
         context.Reply.Integer(removed);
     }
 
@@ -201,7 +201,7 @@ internal static class ListCommands
             (start, long kept) = ListReplies.Clamp(start, end, list.Count);
             list.RemoveRange(start + kept, list.Count - start - kept);
             list.RemoveRange(0, start);
-            ListPops.Removed(context, args[1], list, "ltrim"u8);
+            ListPops.OnElementsRemoved(context, args[1], list, "ltrim"u8);
         }
         context.Reply.Ok();
     }
@@ -214,7 +214,7 @@ internal static class ListCommands
             return;
         }
 
-        search.Reply(context.Reply, list, PackedElement.Of(args[2]));
+        search.Reply(context.Reply, list, PackedElement.FromText(args[2]));
     }
 
     private static void LMove(CommandContext context, CommandArgs args)
@@ -228,7 +228,7 @@ internal static class ListCommands
 
     private static void LMPop(CommandContext context, CommandArgs args)
     {
-        if (ListPops.TryParseMultiple(context, args, 1, out ListPops.Multiple pop)
+        if (ListPops.TryParseMultiple(context, args, 1, out ListPops.MultiPopArguments pop)
             && !ListPops.TryPopFirst(context, args, pop))
         {
             context.Reply.NullArray();
@@ -262,7 +262,7 @@ internal static class ListCommands
         for (int index = 2; index < args.Count; index++)
             list.Push(end, args[index], context.Options);
         context.Reply.Integer(list.Count);
-        context.Keyspace.Modified(args[1], EventClass.List, end == ListEnd.Head ? "lpush"u8 : "rpush"u8);
+        context.Keyspace.SignalModified(args[1], EventClass.List, end == ListEnd.Head ? "lpush"u8 : "rpush"u8);
     }
 
     private static void Pop(CommandContext context, CommandArgs args, ListEnd end)

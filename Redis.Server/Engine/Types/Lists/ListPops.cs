@@ -6,12 +6,12 @@ internal static class ListPops
     /// <summary>
     /// The arguments of LMPOP and BLMPOP: the range of keys, the end to pop from, and the maximum count.
     /// </summary>
-    internal readonly record struct Multiple(int FirstKey, int KeyCount, ListEnd End, long Count);
+    internal readonly record struct MultiPopArguments(int FirstKey, int KeyCount, ListEnd End, long Count);
 
     /// <summary>
     /// Parses "numkeys key … LEFT|RIGHT [COUNT n]" from argument <paramref name="at"/> on; false after an error reply.
     /// </summary>
-    public static bool TryParseMultiple(CommandContext context, CommandArgs args, int at, out Multiple pop)
+    public static bool TryParseMultiple(CommandContext context, CommandArgs args, int at, out MultiPopArguments pop)
     {
         pop = default;
         if (!context.TryInteger(args[at], 1, long.MaxValue, out long keys, "ERR numkeys should be greater than 0"u8))
@@ -26,7 +26,7 @@ internal static class ListPops
             return false;
         if (!TryCount(context, args, where + 1, out long count))
             return false;
-        pop = new Multiple(at + 1, (int)keys, end, count);
+        pop = new MultiPopArguments(at + 1, (int)keys, end, count);
         return true;
     }
 
@@ -55,7 +55,7 @@ internal static class ListPops
     /// LMPOP: pops from the first existing list and replies with its key and the elements. Returns false without
     /// replying if no list exists.
     /// </summary>
-    public static bool TryPopFirst(CommandContext context, CommandArgs args, Multiple pop)
+    public static bool TryPopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
     {
         for (int index = pop.FirstKey; index < pop.FirstKey + pop.KeyCount; index++)
         {
@@ -115,9 +115,9 @@ internal static class ListPops
             context.Keyspace.Set(destination, new RedisValue(target));
         }
         target.Push(to, element, context.Options);
-        context.Keyspace.Modified(destination, EventClass.List, to == ListEnd.Head ? "lpush"u8 : "rpush"u8);
+        context.Keyspace.SignalModified(destination, EventClass.List, to == ListEnd.Head ? "lpush"u8 : "rpush"u8);
         context.Reply.BulkString(element);
-        Removed(context, source, list, from == ListEnd.Head ? "lpop"u8 : "rpop"u8);
+        OnElementsRemoved(context, source, list, from == ListEnd.Head ? "lpop"u8 : "rpop"u8);
         return true;
     }
 
@@ -127,20 +127,20 @@ internal static class ListPops
         QuickListCursor at = list.At(end);
         context.Reply.BulkString(at.Element);
         list.Remove(at);
-        Removed(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
+        OnElementsRemoved(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
     }
 
-    /// <summary>Pops and replies with an array of at most <paramref name="most"/> elements.</summary>
-    public static void PopRange(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ListEnd end, long most)
+    /// <summary>Pops and replies with an array of at most <paramref name="maxCount"/> elements.</summary>
+    public static void PopRange(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ListEnd end, long maxCount)
     {
-        int count = (int)Math.Min(most, list.Count);
+        int count = (int)Math.Min(maxCount, list.Count);
         ListReplies.Range(context.Reply, list.At(end), count, end);
         list.RemoveRange(end == ListEnd.Head ? 0 : list.Count - count, count);
-        Removed(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
+        OnElementsRemoved(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
     }
 
     /// <summary>Publishes the events for removed elements, and deletes the key if the list is empty.</summary>
-    public static void Removed(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ReadOnlySpan<byte> name)
+    public static void OnElementsRemoved(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ReadOnlySpan<byte> name)
     {
         context.Keyspace.Notify(EventClass.List, name, key);
         if (list.Count == 0)
@@ -148,6 +148,6 @@ internal static class ListPops
             context.Keyspace.Remove(key);
             context.Keyspace.Notify(EventClass.Generic, "del"u8, key);
         }
-        context.Keyspace.Modified(key);
+        context.Keyspace.SignalModified(key);
     }
 }

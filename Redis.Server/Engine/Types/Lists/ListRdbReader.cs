@@ -41,7 +41,7 @@ internal sealed class ListRdbReader(DataOptions options)
                 RdbFormat.QuickListPlain => PackOf(node),
                 RdbFormat.QuickListPacked when type == RdbType.ListQuickList => Repack(node),
                 RdbFormat.QuickListPacked => input.LoadPack(node),
-                _ => throw input.Damaged($"Unknown quicklist container {container}"),
+                _ => throw input.CorruptionError($"Unknown quicklist container {container}"),
             };
             if (!pack.IsEmpty)
                 list.AppendPack(pack, container == RdbFormat.QuickListPlain);
@@ -53,7 +53,7 @@ internal sealed class ListRdbReader(DataOptions options)
     private static ListPack PackOf(ReadOnlySpan<byte> element)
     {
         ListPack pack = ListPack.Create();
-        pack.Append(PackedElement.Of(element));
+        pack.Append(PackedElement.FromText(element));
         return pack;
     }
 
@@ -62,7 +62,7 @@ internal sealed class ListRdbReader(DataOptions options)
         ListPack pack = ListPack.Create(zipList.Length);
         _zipList.Reset(zipList);
         while (_zipList.TryNext(out ReadOnlySpan<byte> element))
-            pack.Append(PackedElement.Of(element));
+            pack.Append(PackedElement.FromText(element));
         return pack;
     }
 }

@@ -19,8 +19,8 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
             {
                 if (!context.TryInteger(argument, out rank))
                     return false;
-                if (rank == long.MinValue && !context.Reply.Speaks70)
-                    return Fail(context, Errors.NotLeast);
+                if (rank == long.MinValue && !context.Reply.UsesRedis70Format)
+                    return Fail(context, Errors.NotNegatable);
 
                 if (rank == 0)
                 {

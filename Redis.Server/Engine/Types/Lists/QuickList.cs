@@ -9,7 +9,7 @@ namespace Redis.Server.Engine;
 internal sealed class QuickList : RedisObject
 {
     // The minimum of list-max-listpack-size.
-    private const int LeastFill = -5;
+    private const int MinFill = -5;
 
     private readonly int _fill;
     private QuickListNode? _head;
@@ -24,7 +24,7 @@ internal sealed class QuickList : RedisObject
 
     public override RedisType Type => RedisType.List;
 
-    public override ValueForms Forms => ListForms.Instance;
+    public override ValueSerializer Serializer => ListSerializer.Instance;
 
     /// <summary>As since Redis 7.2, a list that fits in one node reports the listpack encoding.</summary>
     public override string Encoding => _head == _tail && _head?.IsWithin(_fill) != false ? "listpack" : "quicklist";
@@ -35,7 +35,7 @@ internal sealed class QuickList : RedisObject
 
     public int NodeCount { get; private set; }
 
-    public override int Pieces => NodeCount;
+    public override int FreeEffort => NodeCount;
 
     /// <summary>The list-max-listpack-size in effect when the list was created.</summary>
     public int Fill => _fill;
@@ -81,25 +81,25 @@ internal sealed class QuickList : RedisObject
     /// <param name="tag">The tag that <see cref="Pack"/> returned.</param>
     public static QuickList FromPack(ListPack pack, byte tag)
     {
-        QuickList list = new(tag + LeastFill) { _isInRecord = true };
+        QuickList list = new(tag + MinFill) { _isInRecord = true };
         list.AppendPack(pack);
         return list;
     }
 
-    public override PackedForm Pack()
+    public override PackedValue Pack()
     {
-        int tag = _fill - LeastFill;
+        int tag = _fill - MinFill;
         return NodeCount == 1 && !_head!.IsPlain && tag is >= 0 and <= byte.MaxValue
-            ? new PackedForm(RecordKind.List, _head.Pack.Bytes, (byte)tag)
+            ? new PackedValue(RecordKind.List, _head.Pack.Bytes, (byte)tag)
             : default;
     }
 
-    public override void LeaveRecord()
+    public override void DetachFromRecord()
     {
         for (QuickListNode? node = _isInRecord ? _head : null; node != null; node = node.Next)
         {
-            node.Pack.LeaveArray();
-            Resized(node, 0);
+            node.Pack.Detach();
+            OnNodeResized(node, 0);
         }
 
         _isInRecord = false;
@@ -133,8 +133,8 @@ internal sealed class QuickList : RedisObject
         bool isPlain = IsPlain(text, options);
         if (!isPlain && QuickListNode.AllowsInsert(_head, _fill, text.Length))
         {
-            _head!.Pack.Prepend(PackedElement.Of(text));
-            Resized(_head, 1);
+            _head!.Pack.Prepend(PackedElement.FromText(text));
+            OnNodeResized(_head, 1);
         }
         else
         {
@@ -148,8 +148,8 @@ internal sealed class QuickList : RedisObject
         bool isPlain = IsPlain(text, options);
         if (!isPlain && QuickListNode.AllowsInsert(_tail, _fill, text.Length))
         {
-            _tail!.Pack.Append(PackedElement.Of(text));
-            Resized(_tail, 1);
+            _tail!.Pack.Append(PackedElement.FromText(text));
+            OnNodeResized(_tail, 1);
         }
         else
         {
@@ -190,10 +190,10 @@ internal sealed class QuickList : RedisObject
         if (!isPlain && QuickListNode.AllowsInsert(node, _fill, text.Length))
         {
             if (isAfter)
-                node.Pack.InsertAfter(at.Position, PackedElement.Of(text));
+                node.Pack.InsertAfter(at.Position, PackedElement.FromText(text));
             else
-                node.Pack.InsertBefore(at.Position, PackedElement.Of(text));
-            Resized(node, 1);
+                node.Pack.InsertBefore(at.Position, PackedElement.FromText(text));
+            OnNodeResized(node, 1);
             return;
         }
         bool isAtEdge = isAfter ? at.Index == node.Count - 1 : at.Index == 0;
@@ -209,10 +209,10 @@ internal sealed class QuickList : RedisObject
             return;
         }
         if (isAfter)
-            neighbour!.Pack.Prepend(PackedElement.Of(text));
+            neighbour!.Pack.Prepend(PackedElement.FromText(text));
         else
-            neighbour!.Pack.Append(PackedElement.Of(text));
-        Resized(neighbour, 1);
+            neighbour!.Pack.Append(PackedElement.FromText(text));
+        OnNodeResized(neighbour, 1);
     }
 
     /// <summary>
@@ -223,8 +223,8 @@ internal sealed class QuickList : RedisObject
         QuickListNode node = at.Node;
         if (node.IsPlain == IsPlain(text, options))
         {
-            node.Pack.Replace(at.Position, PackedElement.Of(text));
-            Resized(node, 0);
+            node.Pack.Replace(at.Position, PackedElement.FromText(text));
+            OnNodeResized(node, 0);
             return;
         }
 
@@ -238,7 +238,7 @@ internal sealed class QuickList : RedisObject
         QuickListNode node = at.Node;
         QuickListCursor following = isForward ? default : at.Previous();
         int position = node.Pack.Remove(at.Position);
-        Resized(node, -1);
+        OnNodeResized(node, -1);
         _count--;
         if (isForward)
         {
@@ -269,7 +269,7 @@ internal sealed class QuickList : RedisObject
             else
             {
                 node.Pack.RemoveRange(at.Position, removed);
-                Resized(node, -removed);
+                OnNodeResized(node, -removed);
             }
             _count -= removed;
             count -= removed;
@@ -283,7 +283,7 @@ internal sealed class QuickList : RedisObject
     private static QuickListNode NodeOf(ReadOnlySpan<byte> text, bool isPlain)
     {
         ListPack pack = ListPack.Create();
-        pack.Append(PackedElement.Of(text));
+        pack.Append(PackedElement.FromText(text));
         return new QuickListNode(pack, 1) { IsPlain = isPlain };
     }
 
@@ -300,7 +300,7 @@ internal sealed class QuickList : RedisObject
         ref ListPack right = ref isAfter ? ref other.Pack : ref node.Pack;
         left.RemoveRange(left.Seek(kept), int.MaxValue);
         right.RemoveRange(right.First, kept);
-        Resized(node, -other.Count);
+        OnNodeResized(node, -other.Count);
         if (isPlain)
         {
             QuickListNode plain = NodeOf(text, isPlain);
@@ -310,9 +310,9 @@ internal sealed class QuickList : RedisObject
         }
 
         if (isAfter)
-            other.Pack.Prepend(PackedElement.Of(text));
+            other.Pack.Prepend(PackedElement.FromText(text));
         else
-            other.Pack.Append(PackedElement.Of(text));
+            other.Pack.Append(PackedElement.FromText(text));
         other.Count++;
         Link(other, node, isAfter);
         MergeAround(node);
@@ -339,7 +339,7 @@ internal sealed class QuickList : RedisObject
         if (!QuickListNode.AllowsMerge(first, second, _fill))
             return false;
         first!.Pack.AppendAll(second!.Pack);
-        Resized(first, second.Count);
+        OnNodeResized(first, second.Count);
         Unlink(second);
         return true;
     }
@@ -358,7 +358,7 @@ internal sealed class QuickList : RedisObject
             node.Next.Previous = node;
         NodeCount++;
         node.AccountedCapacity = 0;
-        Resized(node, 0);
+        OnNodeResized(node, 0);
     }
 
     private void Unlink(QuickListNode node)
@@ -376,7 +376,7 @@ internal sealed class QuickList : RedisObject
     }
 
     /// <summary>Updates a node's count and the memory total after a change.</summary>
-    private void Resized(QuickListNode node, int added)
+    private void OnNodeResized(QuickListNode node, int added)
     {
         node.Count += added;
         _packBytes += node.Pack.Capacity - node.AccountedCapacity;

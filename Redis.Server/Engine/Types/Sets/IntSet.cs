@@ -12,7 +12,7 @@ internal struct IntSet
 
     private byte[] _array;
     private int _start;
-    private int _room;
+    private int _capacity;
 
     private IntSet(byte[] array)
         : this(array, 0, array.Length)
@@ -27,20 +27,20 @@ internal struct IntSet
     {
         _array = array;
         _start = start;
-        _room = sliceLength;
+        _capacity = sliceLength;
     }
 
-    public readonly int Count => BinaryPrimitives.ReadInt32LittleEndian(Room[4..]);
+    public readonly int Count => BinaryPrimitives.ReadInt32LittleEndian(Storage[4..]);
 
     /// <summary>The set as Redis stores it.</summary>
-    public readonly ReadOnlySpan<byte> Bytes => Room[..(HeaderSize + Count * Width)];
+    public readonly ReadOnlySpan<byte> Bytes => Storage[..(HeaderSize + Count * Width)];
 
     /// <summary>The bytes allocated for the intset.</summary>
-    public readonly int Capacity => _room;
+    public readonly int Capacity => _capacity;
 
-    private readonly int Width => Room[0];
+    private readonly int Width => Storage[0];
 
-    private readonly Span<byte> Room => _array.AsSpan(_start, _room);
+    private readonly Span<byte> Storage => _array.AsSpan(_start, _capacity);
 
     public static IntSet Create()
     {
@@ -79,7 +79,7 @@ internal struct IntSet
     {
         get
         {
-            ReadOnlySpan<byte> at = Room[(HeaderSize + index * Width)..];
+            ReadOnlySpan<byte> at = Storage[(HeaderSize + index * Width)..];
             return Width switch
             {
                 2 => BinaryPrimitives.ReadInt16LittleEndian(at),
@@ -103,7 +103,7 @@ internal struct IntSet
             Widen(width);
         width = Width;
         Reserve(HeaderSize + (count + 1) * width);
-        Span<byte> values = Room[HeaderSize..];
+        Span<byte> values = Storage[HeaderSize..];
         values[(at * width)..(count * width)].CopyTo(values[((at + 1) * width)..]);
         Write(at, value);
         SetCount(count + 1);
@@ -117,17 +117,17 @@ internal struct IntSet
             return false;
         int count = Count;
         int width = Width;
-        Span<byte> values = Room[HeaderSize..];
+        Span<byte> values = Storage[HeaderSize..];
         values[((at + 1) * width)..(count * width)].CopyTo(values[(at * width)..]);
         SetCount(count - 1);
         int size = HeaderSize + (count - 1) * width;
-        if (size + 64 + size / 2 < _room)
+        if (size + 64 + size / 2 < _capacity)
             MoveTo(CapacityFor(size));
         return true;
     }
 
     /// <summary>Moves the intset from a shared array to its own.</summary>
-    public void LeaveArray()
+    public void Detach()
     {
         if (_start > 0)
             MoveTo(Bytes.Length);
@@ -166,7 +166,7 @@ internal struct IntSet
         int count = Count;
         IntSet narrow = this;
         this = new IntSet(new byte[CapacityFor(HeaderSize + (count + 1) * width)]);
-        Room[0] = (byte)width;
+        Storage[0] = (byte)width;
         SetCount(count);
         for (int index = 0; index < count; index++)
             Write(index, narrow[index]);
@@ -174,7 +174,7 @@ internal struct IntSet
 
     private readonly void Write(int index, long value)
     {
-        Span<byte> at = Room[(HeaderSize + index * Width)..];
+        Span<byte> at = Storage[(HeaderSize + index * Width)..];
         switch (Width)
         {
             case 2: BinaryPrimitives.WriteInt16LittleEndian(at, (short)value); break;
@@ -183,11 +183,11 @@ internal struct IntSet
         }
     }
 
-    private readonly void SetCount(int count) => BinaryPrimitives.WriteInt32LittleEndian(Room[4..], count);
+    private readonly void SetCount(int count) => BinaryPrimitives.WriteInt32LittleEndian(Storage[4..], count);
 
     private void Reserve(int size)
     {
-        if (size > _room)
+        if (size > _capacity)
             MoveTo(CapacityFor(size));
     }
 

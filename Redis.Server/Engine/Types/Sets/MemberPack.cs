@@ -28,14 +28,14 @@ internal struct MemberPack
 
     public PackedElement this[int index] => _pack[Seek(index)];
 
-    public void LeaveArray() => _pack.LeaveArray();
+    public void Detach() => _pack.Detach();
 
     public readonly bool Contains(ReadOnlySpan<byte> member) => Find(member) != ListPack.None;
 
     /// <summary>Appends a member that is not yet in the set.</summary>
     public void Append(ReadOnlySpan<byte> member)
     {
-        _pack.Append(PackedElement.Of(member));
+        _pack.Append(PackedElement.FromText(member));
         _position = ListPack.None;
     }
 
@@ -50,7 +50,7 @@ internal struct MemberPack
 
     public void RemoveAt(int index) => RemovePosition(Seek(index));
 
-    private readonly int Find(ReadOnlySpan<byte> member) => _pack.Find(PackedElement.Of(member), _pack.First);
+    private readonly int Find(ReadOnlySpan<byte> member) => _pack.Find(PackedElement.FromText(member), _pack.First);
 
     /// <summary>Removes a member by moving the last one into its place.</summary>
     private void RemovePosition(int position)
@@ -63,7 +63,7 @@ internal struct MemberPack
                 ? stackalloc byte[ShortMember] : new byte[moved.Text.Length];
             moved.Text.CopyTo(text);
             _pack.Replace(position, moved.IsInteger
-                ? new PackedElement(moved.Integer) : PackedElement.OfBytes(text[..moved.Text.Length]));
+                ? new PackedElement(moved.Integer) : PackedElement.FromBytes(text[..moved.Text.Length]));
         }
 
         _pack.Remove(_pack.Last);

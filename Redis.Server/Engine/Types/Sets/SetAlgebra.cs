@@ -40,13 +40,13 @@ internal static class SetAlgebra
     public static void SUnion(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 1, args.Count - 1, out SetValue?[] sets))
-            SetCommands.ReplyAll(context.Reply, Unite(sets, context.Options));
+            SetCommands.ReplyAll(context.Reply, Union(sets, context.Options));
     }
 
     public static void SUnionStore(CommandContext context, CommandArgs args)
     {
         if (TryReadAll(context, args, 2, args.Count - 2, out SetValue?[] sets))
-            Store(context, args[1], Unite(sets, context.Options), "sunionstore"u8);
+            Store(context, args[1], Union(sets, context.Options), "sunionstore"u8);
     }
 
     public static void SDiff(CommandContext context, CommandArgs args)
@@ -99,11 +99,11 @@ internal static class SetAlgebra
         if (result.Count > 0)
         {
             context.Keyspace.Set(key, new RedisValue(result));
-            context.Keyspace.Modified(key, EventClass.Set, name);
+            context.Keyspace.SignalModified(key, EventClass.Set, name);
         }
         else if (context.Keyspace.Remove(key))
         {
-            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
         context.Reply.Integer(result.Count);
     }
@@ -125,7 +125,7 @@ internal static class SetAlgebra
         return result;
     }
 
-    private static SetValue Unite(SetValue?[] sets, DataOptions options)
+    private static SetValue Union(SetValue?[] sets, DataOptions options)
     {
         SetValue result = SetValue.CreateIntegers();
         foreach (SetValue? set in sets)

@@ -44,7 +44,7 @@ internal static class SetCommands
     ];
 
     /// <summary>Publishes the events for removed members, and deletes the key if the set is empty.</summary>
-    public static void Removed(CommandContext context, ReadOnlySpan<byte> key, SetValue set, ReadOnlySpan<byte> name)
+    public static void OnMembersRemoved(CommandContext context, ReadOnlySpan<byte> key, SetValue set, ReadOnlySpan<byte> name)
     {
         context.Keyspace.Notify(EventClass.Set, name, key);
         if (set.Count == 0)
@@ -52,7 +52,7 @@ internal static class SetCommands
             context.Keyspace.Remove(key);
             context.Keyspace.Notify(EventClass.Generic, "del"u8, key);
         }
-        context.Keyspace.Modified(key);
+        context.Keyspace.SignalModified(key);
     }
 
     /// <summary>Replies with all members.</summary>
@@ -68,8 +68,8 @@ internal static class SetCommands
     {
         if (!context.TryWrite(args[1], out SetValue? set))
             return;
-        int members = context.Version >= GroupVersion.SetForms ? args.Count - 2 : 0;
-        set?.Expect(members, context.Options);
+        int members = context.Version >= GroupVersion.PresizedSets ? args.Count - 2 : 0;
+        set?.PrepareForInsert(members, context.Options);
         if (set == null)
         {
             set = SetValue.CreateFor(args[2], context.Options, members);
@@ -79,7 +79,7 @@ internal static class SetCommands
         for (int index = 2; index < args.Count; index++)
             added += set.Add(args[index], context.Options) ? 1 : 0;
         if (added > 0)
-            context.Keyspace.Modified(args[1], EventClass.Set, "sadd"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.Set, "sadd"u8);
         context.Reply.Integer(added);
     }
 
@@ -91,7 +91,7 @@ internal static class SetCommands
         for (int index = 2; index < args.Count && set is { Count: > 0 }; index++)
             removed += set.Remove(args[index]) ? 1 : 0;
         if (removed > 0)
-            Removed(context, args[1], set!, "srem"u8);
+            OnMembersRemoved(context, args[1], set!, "srem"u8);
         context.Reply.Integer(removed);
     }
 
@@ -119,14 +119,14 @@ internal static class SetCommands
             context.Reply.Integer(0);
             return;
         }
-        Removed(context, args[1], source, "srem"u8);
+        OnMembersRemoved(context, args[1], source, "srem"u8);
         if (to.Object is not SetValue target)
         {
             target = SetValue.CreateFor(args[3], context.Options);
             context.Keyspace.Set(args[2], new RedisValue(target));
         }
         if (target.Add(args[3], context.Options))
-            context.Keyspace.Modified(args[2], EventClass.Set, "sadd"u8);
+            context.Keyspace.SignalModified(args[2], EventClass.Set, "sadd"u8);
         context.Reply.Integer(1);
     }
 
@@ -172,7 +172,7 @@ internal static class SetCommands
         }
         if (!ScanOptions.TryParseOptions(context, args, 3, RedisType.Set, cursor, out ScanOptions options))
             return;
-        List<int> found = CollectionScan.Collect(options, context.Reply.Speaks70 ? set.ScanBuckets : set.Scan,
+        List<int> found = CollectionScan.Collect(options, context.Reply.UsesRedis70Format ? set.ScanBuckets : set.Scan,
             out cursor);
         CollectionScan.ReplyCursor(context, cursor);
         int place = context.Reply.BeginDeferred();

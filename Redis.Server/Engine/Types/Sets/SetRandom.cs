@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 internal static class SetRandom
 {
     // As in Redis, if the popped members outnumber the rest by this factor, the rest are copied to a new set.
-    private const long FewStay = 5;
+    private const long RebuildFactor = 5;
 
     public static void SPop(CommandContext context, CommandArgs args)
     {
@@ -63,7 +63,7 @@ internal static class SetRandom
     {
         int index = context.Random.Next(set.Count);
         Pop(context, set, index);
-        SetCommands.Removed(context, key, set, "spop"u8);
+        SetCommands.OnMembersRemoved(context, key, set, "spop"u8);
     }
 
     private static void PopMany(CommandContext context, ReadOnlySpan<byte> key, SetValue? set, long count)
@@ -78,11 +78,11 @@ internal static class SetRandom
             SetCommands.ReplyAll(context.Reply, set);
             context.Keyspace.Notify(EventClass.Set, "spop"u8, key);
             context.Keyspace.Remove(key);
-            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
             return;
         }
         context.Reply.SetHeader((int)count);
-        if ((set.Count - count) * FewStay <= count)
+        if ((set.Count - count) * RebuildFactor <= count)
         {
             PopAllBut(context, key, set, (int)(set.Count - count));
             return;
@@ -93,13 +93,13 @@ internal static class SetRandom
             int index = context.Random.Next(set.Count);
             Pop(context, set, index);
         }
-        SetCommands.Removed(context, key, set, "spop"u8);
+        SetCommands.OnMembersRemoved(context, key, set, "spop"u8);
     }
 
     private static void Pop(CommandContext context, SetValue set, int index)
     {
         context.Reply.BulkString(set[index]);
-        context.Effects?.Picked(set[index]);
+        context.Effects?.OnMemberPopped(set[index]);
         set.RemoveAt(index);
     }
 
@@ -121,12 +121,12 @@ internal static class SetRandom
             if (stays[index])
                 continue;
             context.Reply.BulkString(set[index]);
-            context.Effects?.Picked(set[index]);
+            context.Effects?.OnMemberPopped(set[index]);
         }
 
         context.Keyspace.FindForWrite(key, out int entry);
         context.Keyspace.Store(entry, new RedisValue(rest!));
-        context.Keyspace.Modified(key, EventClass.Set, "spop"u8);
+        context.Keyspace.SignalModified(key, EventClass.Set, "spop"u8);
     }
 
     private static void ReplyMany(CommandContext context, SetValue? set, long count)
@@ -139,7 +139,7 @@ internal static class SetRandom
         if (count < 0)
         {
             context.Reply.ArrayHeader((int)Math.Min(-count, int.MaxValue));
-            DeterministicRandom random = context.RandomOfReply;
+            DeterministicRandom random = context.RandomForReply;
             for (; count < 0 && !context.Reply.IsMuted; count++)
                 context.Reply.BulkString(set[random.Next(set.Count)]);
             return;

@@ -16,14 +16,14 @@ internal sealed class SetRdbReader(DataOptions options)
     {
         int count = input.ReadCount();
         bool isOurs = origin == RdbOrigin.Snapshot;
-        DataOptions limits = isOurs ? SetForm.Usual : options;
+        DataOptions limits = isOurs ? SetEncodingField.DefaultLimits : options;
         SetValue set = count > (isOurs ? limits.SetMaxListpackEntries : limits.SetMaxIntsetEntries)
             ? SetValue.CreateTable()
             : isOurs ? SetValue.FromMembers(ListPack.Create()) : SetValue.CreateIntegers();
         for (int left = count; left > 0; left--)
         {
             if (!set.Add(input.ReadString(), limits))
-                throw input.Damaged("A set has a member twice");
+                throw input.CorruptionError("A set has a member twice");
         }
 
         return set;
@@ -32,7 +32,7 @@ internal sealed class SetRdbReader(DataOptions options)
     private SetValue ReadIntSet(RdbInput input, RdbOrigin origin)
     {
         if (!IntSet.TryLoad(input.ReadString(), out IntSet integers))
-            throw input.Damaged("Damaged intset");
+            throw input.CorruptionError("Damaged intset");
         SetValue set = SetValue.FromIntegers(integers);
         if (origin == RdbOrigin.Snapshot || set.Count <= options.SetMaxIntsetEntries)
             return set;
@@ -50,7 +50,7 @@ internal sealed class SetRdbReader(DataOptions options)
         {
             set ??= SetValue.CreateFor(member, options);
             if (!set.Add(member, options))
-                throw input.Damaged("A set has a member twice");
+                throw input.CorruptionError("A set has a member twice");
         }
 
         return set;

@@ -8,7 +8,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class SetValue : RedisObject
 {
-    private const int MostIntegers = 1 << 30;
+    private const int MaxIntegers = 1 << 30;
 
     private bool _isPacked;
     private IntSet _integers;
@@ -39,7 +39,7 @@ internal sealed class SetValue : RedisObject
 
     public override RedisType Type => RedisType.Set;
 
-    public override ValueForms Forms => SetForms.Instance;
+    public override ValueSerializer Serializer => SetSerializer.Instance;
 
     public override string Encoding => HasIntegers ? "intset" : IsPacked ? "listpack" : "hashtable";
 
@@ -59,7 +59,7 @@ internal sealed class SetValue : RedisObject
 
     /// <summary>The member at an index. Indexes change when a member is added or removed.</summary>
     public PackedElement this[int index] =>
-        _table != null ? PackedElement.OfBytes(_table.KeyArrayAt(index))
+        _table != null ? PackedElement.FromBytes(_table.KeyArrayAt(index))
         : _isPacked ? _members[index]
         : new PackedElement(_integers[index]);
 
@@ -93,14 +93,14 @@ internal sealed class SetValue : RedisObject
     /// <summary>
     /// Converts to a hash table in advance if this many new members exceed the threshold, as Redis does.
     /// </summary>
-    public void Expect(int members, DataOptions options)
+    public void PrepareForInsert(int members, DataOptions options)
     {
         if (_table == null && members > (_isPacked ? options.SetMaxListpackEntries : options.SetMaxIntsetEntries))
             ConvertToTable();
     }
 
     /// <summary>Switches between the listpack and hash table encodings.</summary>
-    public void ChangeForm()
+    public void ToggleEncoding()
     {
         if (_table is not { } table)
         {
@@ -192,15 +192,15 @@ internal sealed class SetValue : RedisObject
 
     public override RedisObject Freeze() => _table == null ? Clone() : new SetValue { _table = _table.Freeze() };
 
-    public override PackedForm Pack() =>
+    public override PackedValue Pack() =>
         _table != null ? default
-        : _isPacked ? new PackedForm(RecordKind.Set, _members.Pack.Bytes)
-        : new PackedForm(RecordKind.Integers, _integers.Bytes);
+        : _isPacked ? new PackedValue(RecordKind.Set, _members.Pack.Bytes)
+        : new PackedValue(RecordKind.Integers, _integers.Bytes);
 
-    public override void LeaveRecord()
+    public override void DetachFromRecord()
     {
-        _members.LeaveArray();
-        _integers.LeaveArray();
+        _members.Detach();
+        _integers.Detach();
     }
 
     public override void AddTo(ref Digest digest)
@@ -227,7 +227,7 @@ internal sealed class SetValue : RedisObject
     {
         if (!_integers.Add(integer))
             return false;
-        if (_integers.Count > Math.Min(options.SetMaxIntsetEntries, MostIntegers))
+        if (_integers.Count > Math.Min(options.SetMaxIntsetEntries, MaxIntegers))
             ConvertToTable();
         return true;
     }

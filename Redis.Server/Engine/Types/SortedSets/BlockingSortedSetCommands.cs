@@ -3,19 +3,19 @@ namespace Redis.Server.Engine;
 /// <summary>Sorted set commands that wait for a member: BZPOPMIN, BZPOPMAX, BZMPOP.</summary>
 internal static class BlockingSortedSetCommands
 {
-    private const KeyFlags Taken = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
+    private const KeyFlags SourceKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("bzpopmin", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,
             BZPopMin,
-            Keys.Range(1, -2, Taken)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
         new("bzpopmax", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,
             BZPopMax,
-            Keys.Range(1, -2, Taken)) { InScriptsSince = GroupVersion.Streams },
+            Keys.Range(1, -2, SourceKeyFlags)) { InScriptsSince = GroupVersion.Streams },
         new("bzmpop", -5, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
             AclCategories.SortedSet, BZMPop,
-            Keys.Counted(2, Taken)),
+            Keys.Counted(2, SourceKeyFlags)),
     ];
 
     private static void BZPopMin(CommandContext context, CommandArgs args) => Pop(context, args, isMax: false);
@@ -24,7 +24,7 @@ internal static class BlockingSortedSetCommands
 
     private static void BZMPop(CommandContext context, CommandArgs args)
     {
-        if (!SortedSetPops.TryParseMultiple(context, args, 2, out SortedSetPops.Multiple pop)
+        if (!SortedSetPops.TryParseMultiple(context, args, 2, out SortedSetPops.MultiPopArguments pop)
             || !TimeoutArgument.TryParse(context, args[1], out long deadline))
         {
             return;

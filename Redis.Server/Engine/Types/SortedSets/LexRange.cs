@@ -22,7 +22,7 @@ internal readonly ref struct LexRange
 internal readonly ref struct LexBound : IScoreBound
 {
     private readonly ReadOnlySpan<byte> _member;
-    private readonly bool _isBehind;
+    private readonly bool _isAfterMember;
 
     /// <summary>-1 for minus infinity, 1 for plus infinity, 0 for a bound at the member.</summary>
     private readonly int _infinity;
@@ -32,7 +32,7 @@ internal readonly ref struct LexBound : IScoreBound
     public LexBound(ReadOnlySpan<byte> member, bool isAfter)
     {
         _member = member;
-        _isBehind = isAfter;
+        _isAfterMember = isAfter;
     }
 
     public static LexBound Lowest => new(-1);
@@ -44,7 +44,7 @@ internal readonly ref struct LexBound : IScoreBound
         if (_infinity != 0)
             return _infinity > 0;
         int order = member.SequenceCompareTo(_member);
-        return order < 0 || (_isBehind && order == 0);
+        return order < 0 || (_isAfterMember && order == 0);
     }
 
     /// <summary>Whether this start bound is after <paramref name="end"/>, so that the range is empty.</summary>
@@ -55,6 +55,6 @@ internal readonly ref struct LexBound : IScoreBound
         if (_infinity < 0 || end._infinity > 0)
             return false;
         int order = _member.SequenceCompareTo(end._member);
-        return order > 0 || (order == 0 && (_isBehind || !end._isBehind));
+        return order > 0 || (order == 0 && (_isAfterMember || !end._isAfterMember));
     }
 }

@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 internal enum RangeKind
 {
     /// <summary>Not given: by rank, unless BYSCORE or BYLEX follows.</summary>
-    Unsaid,
+    Unspecified,
     Rank,
     Score,
     Lex,
@@ -64,7 +64,7 @@ internal ref struct RangeQuery
                 return false;
             }
         }
-        if (query._kind == RangeKind.Unsaid)
+        if (query._kind == RangeKind.Unspecified)
             query._kind = RangeKind.Rank;
         return query.IsConsistent(context) && query.TryBounds(context, args, key);
     }
@@ -99,9 +99,9 @@ internal ref struct RangeQuery
             HasScores = true;
         else if (_isReverse == null && args.Is(index, "rev"u8))
             _isReverse = true;
-        else if (_kind == RangeKind.Unsaid && args.Is(index, "bylex"u8))
+        else if (_kind == RangeKind.Unspecified && args.Is(index, "bylex"u8))
             _kind = RangeKind.Lex;
-        else if (_kind == RangeKind.Unsaid && args.Is(index, "byscore"u8))
+        else if (_kind == RangeKind.Unspecified && args.Is(index, "byscore"u8))
             _kind = RangeKind.Score;
         else
             return false;

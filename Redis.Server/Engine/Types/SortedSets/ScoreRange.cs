@@ -16,14 +16,14 @@ internal readonly record struct ScoreRange(double Min, bool IsMinExcluded, doubl
 internal readonly struct ScoreBound : IScoreBound
 {
     private readonly double _score;
-    private readonly bool _isBehind;
+    private readonly bool _isAfterScore;
 
     public ScoreBound(double score, bool isAfter)
     {
         _score = score;
-        _isBehind = isAfter;
+        _isAfterScore = isAfter;
     }
 
     public bool IsAbove(double score, scoped ReadOnlySpan<byte> member) =>
-        score < _score || (_isBehind && score == _score);
+        score < _score || (_isAfterScore && score == _score);
 }

@@ -5,11 +5,11 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class ScoreTreeBranch : ScoreTreeNode
 {
-    private const int MostChildren = 32;
+    private const int MaxChildren = 32;
 
-    private readonly ScoreTreeNode[] _children = new ScoreTreeNode[MostChildren];
-    private readonly int[] _sizes = new int[MostChildren];
-    private readonly ScoreEntry[] _lowest = new ScoreEntry[MostChildren];
+    private readonly ScoreTreeNode[] _children = new ScoreTreeNode[MaxChildren];
+    private readonly int[] _sizes = new int[MaxChildren];
+    private readonly ScoreEntry[] _lowest = new ScoreEntry[MaxChildren];
     private int _size;
 
     public ScoreTreeBranch(ScoreTreeNode left, ScoreTreeNode right)
@@ -32,7 +32,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         set => _lowest[0] = value;
     }
 
-    protected override int Capacity => MostChildren;
+    protected override int Capacity => MaxChildren;
 
     /// <summary>
     /// Returns the child that contains a rank, and makes <paramref name="rank"/> relative to that child.
@@ -51,14 +51,14 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         }
         _sizes[index] = _children[index].Size;
         _size -= split.Size;
-        if (Count < MostChildren)
+        if (Count < MaxChildren)
         {
             InsertChild(index + 1, split, split.Lowest);
             return null;
         }
         ScoreTreeBranch right = new();
-        int kept = index == MostChildren - 1 ? MostChildren - 1 : MostChildren / 2;
-        GiveTail(right, MostChildren - kept);
+        int kept = index == MaxChildren - 1 ? MaxChildren - 1 : MaxChildren / 2;
+        MoveToRight(right, MaxChildren - kept);
         if (index + 1 > kept)
             right.InsertChild(index + 1 - kept, split, split.Lowest);
         else
@@ -72,7 +72,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         int removed = _children[index].RemoveAt(rank, count);
         _sizes[index] -= removed;
         _size -= removed;
-        if (_children[index].IsSparse)
+        if (_children[index].IsUnderfull)
             BalanceChildren(Math.Max(index - 1, 0));
         return removed;
     }
@@ -86,24 +86,24 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         return below;
     }
 
-    protected override void GiveTail(ScoreTreeNode right, int count)
+    protected override void MoveToRight(ScoreTreeNode right, int count)
     {
         ScoreTreeBranch other = (ScoreTreeBranch)right;
         Account(other, SizeOf(Count - count, count));
-        GiveTail(_children, Count, other._children, other.Count, count);
-        GiveTail(_sizes, Count, other._sizes, other.Count, count);
-        GiveTail(_lowest, Count, other._lowest, other.Count, count);
+        MoveToRight(_children, Count, other._children, other.Count, count);
+        MoveToRight(_sizes, Count, other._sizes, other.Count, count);
+        MoveToRight(_lowest, Count, other._lowest, other.Count, count);
         Count -= count;
         other.Count += count;
     }
 
-    protected override void TakeFront(ScoreTreeNode right, int count)
+    protected override void MoveFromRight(ScoreTreeNode right, int count)
     {
         ScoreTreeBranch other = (ScoreTreeBranch)right;
         Account(other, -other.SizeOf(0, count));
-        TakeFront(_children, Count, other._children, other.Count, count);
-        TakeFront(_sizes, Count, other._sizes, other.Count, count);
-        TakeFront(_lowest, Count, other._lowest, other.Count, count);
+        MoveFromRight(_children, Count, other._children, other.Count, count);
+        MoveFromRight(_sizes, Count, other._sizes, other.Count, count);
+        MoveFromRight(_lowest, Count, other._lowest, other.Count, count);
         Count += count;
         other.Count -= count;
     }

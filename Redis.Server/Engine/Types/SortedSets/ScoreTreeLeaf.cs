@@ -3,9 +3,9 @@ namespace Redis.Server.Engine;
 /// <summary>A leaf of a <see cref="ScoreTree"/>: sorted entries, linked to the neighbouring leaves.</summary>
 internal sealed class ScoreTreeLeaf : ScoreTreeNode
 {
-    private const int MostEntries = 64;
+    private const int MaxEntries = 64;
 
-    private readonly ScoreEntry[] _entries = new ScoreEntry[MostEntries];
+    private readonly ScoreEntry[] _entries = new ScoreEntry[MaxEntries];
 
     public ScoreTreeLeaf? Previous { get; private set; }
 
@@ -19,14 +19,14 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         set { } // a leaf's first entry is its bound
     }
 
-    protected override int Capacity => MostEntries;
+    protected override int Capacity => MaxEntries;
 
     public ref readonly ScoreEntry this[int index] => ref _entries[index];
 
     public override ScoreTreeNode? Insert(in ScoreEntry entry)
     {
         int at = CountBelow(new EntryBound(entry.Score, entry.Member));
-        if (Count < MostEntries)
+        if (Count < MaxEntries)
         {
             InsertAt(_entries, Count++, at, entry);
             return null;
@@ -35,10 +35,10 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         if (Next != null)
             Next.Previous = right;
         // Sets are often filled in order, so at either end of the tree a split leaves the full leaf full.
-        int kept = at == MostEntries && Next == null ? MostEntries : at == 0 && Previous == null ? 0 : MostEntries / 2;
+        int kept = at == MaxEntries && Next == null ? MaxEntries : at == 0 && Previous == null ? 0 : MaxEntries / 2;
         Next = right;
-        GiveTail(right, MostEntries - kept);
-        if (at > kept || kept == MostEntries)
+        MoveToRight(right, MaxEntries - kept);
+        if (at > kept || kept == MaxEntries)
             InsertAt(right._entries, right.Count++, at - kept, entry);
         else
             InsertAt(_entries, Count++, at, entry);
@@ -69,18 +69,18 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         return low;
     }
 
-    protected override void GiveTail(ScoreTreeNode right, int count)
+    protected override void MoveToRight(ScoreTreeNode right, int count)
     {
         ScoreTreeLeaf other = (ScoreTreeLeaf)right;
-        GiveTail(_entries, Count, other._entries, other.Count, count);
+        MoveToRight(_entries, Count, other._entries, other.Count, count);
         Count -= count;
         other.Count += count;
     }
 
-    protected override void TakeFront(ScoreTreeNode right, int count)
+    protected override void MoveFromRight(ScoreTreeNode right, int count)
     {
         ScoreTreeLeaf other = (ScoreTreeLeaf)right;
-        TakeFront(_entries, Count, other._entries, other.Count, count);
+        MoveFromRight(_entries, Count, other._entries, other.Count, count);
         Count += count;
         other.Count -= count;
         if (other.Count > 0)

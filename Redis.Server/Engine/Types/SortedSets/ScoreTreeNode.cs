@@ -19,7 +19,7 @@ internal abstract class ScoreTreeNode
     public abstract ScoreEntry Lowest { get; set; }
 
     /// <summary>Whether it has so few items that it should be merged with a sibling.</summary>
-    public bool IsSparse => Count < Capacity / 4;
+    public bool IsUnderfull => Count < Capacity / 4;
 
     protected abstract int Capacity { get; }
 
@@ -43,30 +43,30 @@ internal abstract class ScoreTreeNode
         int total = Count + right.Count;
         if (total <= Capacity * 3 / 4)
         {
-            TakeFront(right, right.Count);
+            MoveFromRight(right, right.Count);
             return true;
         }
         if (Count > total / 2)
-            GiveTail(right, Count - total / 2);
+            MoveToRight(right, Count - total / 2);
         else
-            TakeFront(right, total / 2 - Count);
+            MoveFromRight(right, total / 2 - Count);
         return false;
     }
 
     /// <summary>Moves its last <paramref name="count"/> items to the front of its right sibling.</summary>
-    protected abstract void GiveTail(ScoreTreeNode right, int count);
+    protected abstract void MoveToRight(ScoreTreeNode right, int count);
 
     /// <summary>Moves the first <paramref name="count"/> items of its right sibling to its end.</summary>
-    protected abstract void TakeFront(ScoreTreeNode right, int count);
+    protected abstract void MoveFromRight(ScoreTreeNode right, int count);
 
-    protected static void GiveTail<T>(T[] from, int fromCount, T[] to, int toCount, int moved)
+    protected static void MoveToRight<T>(T[] from, int fromCount, T[] to, int toCount, int moved)
     {
         Array.Copy(to, 0, to, moved, toCount);
         Array.Copy(from, fromCount - moved, to, 0, moved);
         Array.Clear(from, fromCount - moved, moved);
     }
 
-    protected static void TakeFront<T>(T[] to, int toCount, T[] from, int fromCount, int moved)
+    protected static void MoveFromRight<T>(T[] to, int toCount, T[] from, int fromCount, int moved)
     {
         Array.Copy(from, 0, to, toCount, moved);
         Array.Copy(from, moved, from, 0, fromCount - moved);

@@ -74,7 +74,7 @@ internal static class SortedSetAdd
             context.Reply.Double(score);
         if (added + updated > 0)
         {
-            context.Keyspace.Modified(args[1], EventClass.SortedSet,
+            context.Keyspace.SignalModified(args[1], EventClass.SortedSet,
                 options.HasFlag(Options.Increment) ? "zincr"u8 : "zadd"u8);
         }
     }

@@ -5,14 +5,14 @@ internal static class SortedSetAlgebra
 {
     private delegate SortedSetTable Operation(SortedSetAlgebraQuery query);
 
-    public static void ZUnion(CommandContext context, CommandArgs args) => Reply(context, args, Unite);
+    public static void ZUnion(CommandContext context, CommandArgs args) => Reply(context, args, Union);
 
     public static void ZInter(CommandContext context, CommandArgs args) => Reply(context, args, Intersect);
 
     public static void ZDiff(CommandContext context, CommandArgs args) => Reply(context, args, Subtract);
 
     public static void ZUnionStore(CommandContext context, CommandArgs args) =>
-        Store(context, args, Unite, "zunionstore"u8);
+        Store(context, args, Union, "zunionstore"u8);
 
     public static void ZInterStore(CommandContext context, CommandArgs args) =>
         Store(context, args, Intersect, "zinterstore"u8);
@@ -42,11 +42,11 @@ internal static class SortedSetAlgebra
         if (result is { Count: > 0 })
         {
             context.Keyspace.Set(key, new RedisValue(result));
-            context.Keyspace.Modified(key, EventClass.SortedSet, name);
+            context.Keyspace.SignalModified(key, EventClass.SortedSet, name);
         }
         else if (context.Keyspace.Remove(key))
         {
-            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
         context.Reply.Integer(result?.Count ?? 0);
     }
@@ -67,7 +67,7 @@ internal static class SortedSetAlgebra
             return;
         ScoreTreeCursor at = result.Order.Seek(0);
         for (int left = result.Count; left > 0; left--, at.MoveNext())
-            SortedSetReplies.Entry(context.Reply, PackedElement.OfBytes(at.Member), at.Score, query.HasScores);
+            SortedSetReplies.Entry(context.Reply, PackedElement.FromBytes(at.Member), at.Score, query.HasScores);
     }
 
     private static SortedSetTable Intersect(SortedSetAlgebraQuery query)
@@ -88,7 +88,7 @@ internal static class SortedSetAlgebra
         out double score)
     {
         SortedSetSource[] sources = query.Sources;
-        score = sources[0].Weigh(first);
+        score = sources[0].ApplyWeight(first);
         for (int index = 1; index < sources.Length; index++)
         {
             if (!sources[index].TryGetScore(member, out double other))
@@ -98,7 +98,7 @@ internal static class SortedSetAlgebra
         return true;
     }
 
-    private static SortedSetTable Unite(SortedSetAlgebraQuery query)
+    private static SortedSetTable Union(SortedSetAlgebraQuery query)
     {
         SortBySize(query.Sources);
         Dict<double> scores = new();
@@ -107,7 +107,7 @@ internal static class SortedSetAlgebra
         {
             for (SortedSetSourceCursor at = source.Walk(); at.MoveNext();)
             {
-                double weighed = source.Weigh(at.Score);
+                double weighed = source.ApplyWeight(at.Score);
                 ref double score = ref scores.GetOrAdd(at.Member.AsText(scratch), out bool existed);
                 score = existed ? Combine(score, weighed, query.Aggregate) : weighed;
             }

@@ -33,7 +33,7 @@ internal sealed class SortedSetAlgebraQuery
     /// <summary>
     /// Whether the command uses AGGREGATE COUNT, which sums the weights of the sets that contain a member.
     /// </summary>
-    public static bool Counts(CommandArgs args)
+    public static bool UsesAggregateCount(CommandArgs args)
     {
         for (int i = args.Count - 2; i > 2; i--)
         {
@@ -162,7 +162,7 @@ internal sealed class SortedSetAlgebraQuery
         }
         bool counts = args.Is(index + 1, "count"u8);
         for (int source = 0; source < Sources.Length; source++)
-            Sources[source] = Sources[source] with { Counts = counts };
+            Sources[source] = Sources[source] with { IgnoresScores = counts };
         index += 2;
         return true;
     }

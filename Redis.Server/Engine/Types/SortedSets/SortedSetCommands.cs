@@ -83,7 +83,7 @@ internal static class SortedSetCommands
     ];
 
     /// <summary>Publishes the events for removed members, and deletes the key if the set is empty.</summary>
-    public static void Removed(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue set,
+    public static void OnMembersRemoved(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue set,
         ReadOnlySpan<byte> name)
     {
         context.Keyspace.Notify(EventClass.SortedSet, name, key);
@@ -92,7 +92,7 @@ internal static class SortedSetCommands
             context.Keyspace.Remove(key);
             context.Keyspace.Notify(EventClass.Generic, "del"u8, key);
         }
-        context.Keyspace.Modified(key);
+        context.Keyspace.SignalModified(key);
     }
 
     private static void ZRem(CommandContext context, CommandArgs args)
@@ -103,7 +103,7 @@ internal static class SortedSetCommands
         for (int index = 2; index < args.Count && set is { Count: > 0 }; index++)
             removed += set.Remove(args[index]) ? 1 : 0;
         if (removed > 0)
-            Removed(context, args[1], set!, "zrem"u8);
+            OnMembersRemoved(context, args[1], set!, "zrem"u8);
         context.Reply.Integer(removed);
     }
 
@@ -165,7 +165,7 @@ internal static class SortedSetCommands
     private static bool TryWithScore(CommandContext context, CommandArgs args, bool isReverse, out bool hasScore)
     {
         hasScore = args.Count == 4 && args.Is(3, "withscore"u8);
-        if (args.Count > 3 && context.Reply.Speaks70)
+        if (args.Count > 3 && context.Reply.UsesRedis70Format)
             context.Reply.Error("ERR Wrong number of args calling Redis command from script"u8);
         else if (args.Count > 4)
             context.Reply.Error($"ERR wrong number of arguments for '{(isReverse ? "zrevrank" : "zrank")}' command");
@@ -222,7 +222,7 @@ internal static class SortedSetCommands
     /// </summary>
     private static void ReplyPackedScore(RespWriter reply, double score)
     {
-        if (reply.Speaks70 && SortedSetPack.IsStoredWhole(score))
+        if (reply.UsesRedis70Format && SortedSetPack.IsStoredAsInteger(score))
             reply.BulkInteger((long)score);
         else
             reply.BulkDouble(score);
@@ -230,7 +230,7 @@ internal static class SortedSetCommands
 
     private static void ScanTable(CommandContext context, Dict<double> members, ScanOptions options)
     {
-        List<int> found = CollectionScan.Collect(options, context.Reply.Speaks70 ? members.ScanBuckets : members.Scan,
+        List<int> found = CollectionScan.Collect(options, context.Reply.UsesRedis70Format ? members.ScanBuckets : members.Scan,
             out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);
         int place = context.Reply.BeginDeferred();

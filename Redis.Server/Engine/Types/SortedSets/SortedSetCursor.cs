@@ -17,7 +17,7 @@ internal ref struct SortedSetCursor
 
     public SortedSetCursor(ScoreTreeCursor entry) => _entry = entry;
 
-    public readonly PackedElement Member => _isPacked ? _pack.Pack[_position] : PackedElement.OfBytes(_entry.Member);
+    public readonly PackedElement Member => _isPacked ? _pack.Pack[_position] : PackedElement.FromBytes(_entry.Member);
 
     public readonly double Score => _isPacked ? _pack.ScoreAt(_position) : _entry.Score;
 

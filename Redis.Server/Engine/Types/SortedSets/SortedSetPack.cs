@@ -11,12 +11,12 @@ internal struct SortedSetPack
 
     public readonly ListPack Pack => _pack;
 
-    public void LeaveArray() => _pack.LeaveArray();
+    public void Detach() => _pack.Detach();
 
     public readonly int Count => _pack.Count / 2;
 
     /// <summary>Position of the entry of <paramref name="member"/>.</summary>
-    public readonly int Find(ReadOnlySpan<byte> member) => _pack.Find(PackedElement.Of(member), _pack.First, skip: 1);
+    public readonly int Find(ReadOnlySpan<byte> member) => _pack.Find(PackedElement.FromText(member), _pack.First, skip: 1);
 
     public readonly double ScoreAt(int position) => ReadScore(_pack[_pack.Next(position)]);
 
@@ -32,14 +32,14 @@ internal struct SortedSetPack
         // Both are inserted at the same position, so insert the score first to leave the member before it.
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
         _pack.InsertBefore(position, WriteScore(score, digits));
-        _pack.InsertBefore(position, PackedElement.Of(member));
+        _pack.InsertBefore(position, PackedElement.FromText(member));
     }
 
     /// <summary>Appends a member that sorts after all others.</summary>
     public void Append(double score, ReadOnlySpan<byte> member)
     {
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
-        _pack.Append(PackedElement.Of(member));
+        _pack.Append(PackedElement.FromText(member));
         _pack.Append(WriteScore(score, digits));
     }
 
@@ -89,7 +89,7 @@ internal struct SortedSetPack
         score.IsInteger ? score.Integer : Numbers.TryParseDouble(score.Text, out double value) ? value : 0;
 
     /// <summary>Whether a score is kept as an integer.</summary>
-    public static bool IsStoredWhole(double score)
+    public static bool IsStoredAsInteger(double score)
     {
         const double MostWhole = 1L << 62;
         return Math.Abs(score) <= MostWhole && score == (long)score;
@@ -101,8 +101,8 @@ internal struct SortedSetPack
     /// </summary>
     private static PackedElement WriteScore(double score, Span<byte> digits)
     {
-        return IsStoredWhole(score)
+        return IsStoredAsInteger(score)
             ? new PackedElement((long)score)
-            : PackedElement.Of(digits[..Numbers.FormatLongDouble(score, digits)]);
+            : PackedElement.FromText(digits[..Numbers.FormatLongDouble(score, digits)]);
     }
 }

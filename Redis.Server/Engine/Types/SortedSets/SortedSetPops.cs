@@ -6,7 +6,7 @@ internal static class SortedSetPops
     /// <summary>
     /// The arguments of ZMPOP and BZMPOP: the range of keys, the end to pop from, and the maximum count.
     /// </summary>
-    internal readonly record struct Multiple(int FirstKey, int KeyCount, bool IsMax, long Count);
+    internal readonly record struct MultiPopArguments(int FirstKey, int KeyCount, bool IsMax, long Count);
 
     public static void ZPopMin(CommandContext context, CommandArgs args) => Pop(context, args, isMax: false);
 
@@ -14,14 +14,14 @@ internal static class SortedSetPops
 
     public static void ZMPop(CommandContext context, CommandArgs args)
     {
-        if (TryParseMultiple(context, args, 1, out Multiple pop) && !TryPopFirst(context, args, pop))
+        if (TryParseMultiple(context, args, 1, out MultiPopArguments pop) && !TryPopFirst(context, args, pop))
             context.Reply.NullArray();
     }
 
     /// <summary>
     /// Parses "numkeys key … MIN|MAX [COUNT n]" from argument <paramref name="at"/> on; false after an error reply.
     /// </summary>
-    public static bool TryParseMultiple(CommandContext context, CommandArgs args, int at, out Multiple pop)
+    public static bool TryParseMultiple(CommandContext context, CommandArgs args, int at, out MultiPopArguments pop)
     {
         pop = default;
         if (!context.TryInteger(args[at], 1, long.MaxValue, out long keys, "ERR numkeys should be greater than 0"u8))
@@ -35,7 +35,7 @@ internal static class SortedSetPops
         }
         if (!ListPops.TryCount(context, args, where + 1, out long count))
             return false;
-        pop = new Multiple(at + 1, (int)keys, isMax, count);
+        pop = new MultiPopArguments(at + 1, (int)keys, isMax, count);
         return true;
     }
 
@@ -43,7 +43,7 @@ internal static class SortedSetPops
     /// ZMPOP: pops from the first existing sorted set and replies with its key and the members. Returns false without
     /// replying if none exists, and true after an error reply.
     /// </summary>
-    public static bool TryPopFirst(CommandContext context, CommandArgs args, Multiple pop)
+    public static bool TryPopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
     {
         for (int index = pop.FirstKey; index < pop.FirstKey + pop.KeyCount; index++)
         {
@@ -125,6 +125,6 @@ internal static class SortedSetPops
                 at.MoveNext();
         }
         set.RemoveRange(range);
-        SortedSetCommands.Removed(context, key, set, isMax ? "zpopmax"u8 : "zpopmin"u8);
+        SortedSetCommands.OnMembersRemoved(context, key, set, isMax ? "zpopmax"u8 : "zpopmin"u8);
     }
 }

@@ -34,7 +34,7 @@ internal static class SortedSetRandom
     private static void ReplyWithRepeats(CommandContext context, SortedSetValue set, long count, bool hasScores)
     {
         SortedSetReplies.Header(context.Reply, count, hasScores);
-        DeterministicRandom random = context.RandomOfReply;
+        DeterministicRandom random = context.RandomForReply;
         for (; count > 0 && !context.Reply.IsMuted; count--)
         {
             SortedSetCursor at = set.Seek(random.Next(set.Count));

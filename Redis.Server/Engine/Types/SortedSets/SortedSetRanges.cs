@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 internal static class SortedSetRanges
 {
     public static void ZRange(CommandContext context, CommandArgs args) =>
-        Reply(context, args, RangeKind.Unsaid, isReverse: null);
+        Reply(context, args, RangeKind.Unspecified, isReverse: null);
 
     public static void ZRevRange(CommandContext context, CommandArgs args) =>
         Reply(context, args, RangeKind.Rank, isReverse: true);
@@ -23,7 +23,7 @@ internal static class SortedSetRanges
 
     public static void ZRangeStore(CommandContext context, CommandArgs args)
     {
-        if (!RangeQuery.TryParse(context, args, 2, RangeKind.Unsaid, isReverse: null, isStored: true,
+        if (!RangeQuery.TryParse(context, args, 2, RangeKind.Unspecified, isReverse: null, isStored: true,
             out RangeQuery query)
             || !context.TryRead(args[2], out SortedSetValue? source))
         {
@@ -110,7 +110,7 @@ internal static class SortedSetRanges
         if (range.Count > 0)
         {
             set!.RemoveRange(range);
-            SortedSetCommands.Removed(context, key, set, name);
+            SortedSetCommands.OnMembersRemoved(context, key, set, name);
         }
         context.Reply.Integer(range.Count);
     }

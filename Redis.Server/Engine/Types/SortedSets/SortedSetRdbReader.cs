@@ -24,9 +24,9 @@ internal sealed class SortedSetRdbReader(DataOptions options)
             byte[] member = input.ReadString();
             double score = type == RdbType.SortedSet2 ? input.ReadDouble() : input.ReadTextDouble();
             if (double.IsNaN(score))
-                throw input.Damaged("A sorted set has a score that is not a number");
+                throw input.CorruptionError("A sorted set has a score that is not a number");
             if (!table.Set(member, score))
-                throw input.Damaged("A sorted set has a member twice");
+                throw input.CorruptionError("A sorted set has a member twice");
         }
 
         return table.Count == 0 ? null
@@ -38,7 +38,7 @@ internal sealed class SortedSetRdbReader(DataOptions options)
         byte[] bytes = input.ReadString();
         ListPack pack = input.LoadPack(bytes);
         if (pack.Count % 2 != 0)
-            throw input.Damaged("A sorted set has a member without score");
+            throw input.CorruptionError("A sorted set has a member without score");
         bool isKept = origin == RdbOrigin.Snapshot
             || (origin == RdbOrigin.Redis && pack.Count / 2 <= options.ZsetMaxListpackEntries);
         return isKept ? SortedSetValue.FromPack(pack) : UnpackSortedSet(input, bytes, _listPack);
@@ -52,9 +52,9 @@ internal sealed class SortedSetRdbReader(DataOptions options)
         {
             byte[] member = next.ToArray();
             if (!Protocol.Numbers.TryParseDouble(reader.Next(), out double score))
-                throw input.Damaged("A sorted set has a score that is not a number");
+                throw input.CorruptionError("A sorted set has a score that is not a number");
             if (!set.Set(member, score, options))
-                throw input.Damaged("A sorted set has a member twice");
+                throw input.CorruptionError("A sorted set has a member twice");
         }
 
         return set;

@@ -8,7 +8,7 @@ internal readonly record struct SortedSetSource(RedisObject? Value, double Weigh
     public int Count => Value?.Count ?? 0;
 
     /// <summary>Whether every score is treated as 1 (AGGREGATE COUNT).</summary>
-    public bool Counts { get; init; }
+    public bool IgnoresScores { get; init; }
 
     public bool TryGetScore(ReadOnlySpan<byte> member, out double score)
     {
@@ -19,14 +19,14 @@ internal readonly record struct SortedSetSource(RedisObject? Value, double Weigh
             SetValue set => set.Contains(member),
             _ => false,
         };
-        score = Counts ? 1 : score;
+        score = IgnoresScores ? 1 : score;
         return exists;
     }
 
     /// <summary>The score times the weight; 0 for an infinite score times 0.</summary>
-    public double Weigh(double score)
+    public double ApplyWeight(double score)
     {
-        double weighed = (Counts ? 1 : score) * Weight;
+        double weighed = (IgnoresScores ? 1 : score) * Weight;
         return double.IsNaN(weighed) ? 0 : weighed;
     }
 

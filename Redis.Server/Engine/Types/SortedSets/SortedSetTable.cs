@@ -79,7 +79,7 @@ internal sealed class SortedSetTable
         if (index < 0)
             return false;
         _order.Remove(_scores.ValueAt(index), member);
-        Forget(index);
+        RemoveFromTable(index);
         return true;
     }
 
@@ -88,13 +88,13 @@ internal sealed class SortedSetTable
         ScoreTreeCursor at = _order.Seek(range.First);
         for (int left = range.Count; left > 0; left--)
         {
-            Forget(_scores.IndexOf(at.Member));
+            RemoveFromTable(_scores.IndexOf(at.Member));
             at.MoveNext();
         }
         _order.RemoveRange(range.First, range.Count);
     }
 
-    private void Forget(int index)
+    private void RemoveFromTable(int index)
     {
         _memberBytes -= HeapSize.Array(_scores.KeyAt(index).Length);
         _scores.RemoveAt(index);

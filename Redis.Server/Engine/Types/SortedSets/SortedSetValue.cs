@@ -14,7 +14,7 @@ internal sealed class SortedSetValue : RedisObject
 
     public override RedisType Type => RedisType.SortedSet;
 
-    public override ValueForms Forms => SortedSetForms.Instance;
+    public override ValueSerializer Serializer => SortedSetSerializer.Instance;
 
     public override string Encoding => _table == null ? "listpack" : "skiplist";
 
@@ -158,10 +158,10 @@ internal sealed class SortedSetValue : RedisObject
     public override RedisObject Freeze() =>
         _table == null ? Clone() : new SortedSetValue(_table.Freeze());
 
-    public override PackedForm Pack() =>
-        _table == null ? new PackedForm(RecordKind.SortedSet, _pack.Pack.Bytes) : default;
+    public override PackedValue Pack() =>
+        _table == null ? new PackedValue(RecordKind.SortedSet, _pack.Pack.Bytes) : default;
 
-    public override void LeaveRecord() => _pack.LeaveArray();
+    public override void DetachFromRecord() => _pack.Detach();
 
     public override void AddTo(ref Digest digest)
     {
@@ -183,7 +183,7 @@ internal sealed class SortedSetValue : RedisObject
         for (int index = 0; index < _table?.Count; index++)
         {
             yield return AddMember(
-                ref digest.Value, PackedElement.OfBytes(_table.Members.KeyAt(index)), _table.Members.ValueAt(index));
+                ref digest.Value, PackedElement.FromBytes(_table.Members.KeyAt(index)), _table.Members.ValueAt(index));
         }
     }
 

@@ -4,10 +4,10 @@ namespace Redis.Server.Engine;
 /// An index of a group's pending entries by delivery time and then id. It is derived data, built on the first claim
 /// that needs it.
 /// </summary>
-internal sealed class DeliveryOrder(MemoryTally tally)
+internal sealed class DeliveryOrder(MemoryCounter tally)
 {
     // The size of one tree node.
-    private const int BytesAnEntry = 72;
+    private const int BytesPerEntry = 72;
 
     private readonly SortedSet<(long Time, StreamId Id)> _entries = [];
 
@@ -17,15 +17,15 @@ internal sealed class DeliveryOrder(MemoryTally tally)
     public void Add(long time, StreamId id)
     {
         if (_entries.Add((time, id)))
-            tally.Bytes += BytesAnEntry;
+            tally.Bytes += BytesPerEntry;
     }
 
     public void Remove(long time, StreamId id)
     {
         if (_entries.Remove((time, id)))
-            tally.Bytes -= BytesAnEntry;
+            tally.Bytes -= BytesPerEntry;
     }
 
     /// <summary>Subtracts the index's memory from the tally when its group is deleted.</summary>
-    public void Release() => tally.Bytes -= (long)BytesAnEntry * _entries.Count;
+    public void Release() => tally.Bytes -= (long)BytesPerEntry * _entries.Count;
 }

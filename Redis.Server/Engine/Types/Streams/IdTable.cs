@@ -5,7 +5,7 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// The position of an entry in an <see cref="IdTable{T}"/>. It is valid until an entry is added or removed.
 /// </summary>
-internal readonly record struct IdPlace(int Page, int Index);
+internal readonly record struct IdPosition(int Page, int Index);
 
 /// <summary>
 /// A map sorted by stream id, in pages of up to 128 entries, so that lookups, inserts and removals are fast anywhere in
@@ -15,9 +15,9 @@ internal sealed class IdTable<T>
     where T : struct
 {
     private const int PageSize = 128;
-    private const int SmallestPage = 4;
+    private const int MinPageCapacity = 4;
 
-    private readonly MemoryTally _tally;
+    private readonly MemoryCounter _tally;
     private Page[] _pages = [];
 
     // The index of the first live page. Removing from the front advances it instead of shifting the others.
@@ -26,74 +26,74 @@ internal sealed class IdTable<T>
 
     private long _bytes;
 
-    public IdTable(MemoryTally tally) => _tally = tally;
+    public IdTable(MemoryCounter tally) => _tally = tally;
 
     public int Count { get; private set; }
 
     /// <summary>Whether a position is past either end of the table.</summary>
-    public bool IsNone(IdPlace place) => place.Page < _first || place.Page >= _end;
+    public bool IsNone(IdPosition place) => place.Page < _first || place.Page >= _end;
 
-    public IdPlace First => new(_first, 0);
+    public IdPosition First => new(_first, 0);
 
-    public IdPlace Last => _end == _first ? new IdPlace(_end, 0) : new IdPlace(_end - 1, _pages[_end - 1].Count - 1);
+    public IdPosition Last => _end == _first ? new IdPosition(_end, 0) : new IdPosition(_end - 1, _pages[_end - 1].Count - 1);
 
     /// <summary>The copy-on-write generation. Data marked with an earlier one may be shared with a copy.</summary>
-    public int Edition { get; private set; }
+    public int Generation { get; private set; }
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public IdTable<T> Share(MemoryTally tally)
+    public IdTable<T> Share(MemoryCounter tally)
     {
-        Edition++;
+        Generation++;
         IdTable<T> copy = new(tally)
         {
             _pages = _pages[_first.._end],
             _end = _end - _first,
             Count = Count,
-            Edition = Edition
+            Generation = Generation
         };
-        copy.Weigh(_bytes);
+        copy.AddMemory(_bytes);
         return copy;
     }
 
     /// <summary>Subtracts the table's memory from the tally when it is discarded.</summary>
-    public void Release() => Weigh(-_bytes);
+    public void Release() => AddMemory(-_bytes);
 
-    public StreamId IdAt(IdPlace place) => _pages[place.Page].IdAt(place.Index);
+    public StreamId IdAt(IdPosition place) => _pages[place.Page].IdAt(place.Index);
 
-    public ref readonly T ValueAt(IdPlace place) => ref _pages[place.Page].ValueAt(place.Index);
+    public ref readonly T ValueAt(IdPosition place) => ref _pages[place.Page].ValueAt(place.Index);
 
     /// <summary>Returns a value for modification, copying its page first if that is shared.</summary>
-    public ref T ForChange(IdPlace place) => ref OwnPage(place.Page).ValueAt(place.Index);
+    public ref T ValueForWrite(IdPosition place) => ref GetWritablePage(place.Page).ValueAt(place.Index);
 
     /// <summary>Whether a saved position still holds the given id.</summary>
-    public bool IsAt(IdPlace place, StreamId id) =>
+    public bool IsAt(IdPosition place, StreamId id) =>
         !IsNone(place) && place.Index < _pages[place.Page].Count && _pages[place.Page].IdAt(place.Index) == id;
 
     /// <summary>Finds the first entry at or after <paramref name="id"/>; none if all are before it.</summary>
-    public IdPlace Seek(StreamId id)
+    public IdPosition Seek(StreamId id)
     {
         int page = LastPageFrom(id);
         int index = page < _first ? 0 : _pages[page].Find(id);
-        return page < _first ? First : index < _pages[page].Count ? new IdPlace(page, index) : new IdPlace(page + 1, 0);
+        return page < _first ? First : index < _pages[page].Count ? new IdPosition(page, index) : new IdPosition(page + 1, 0);
     }
 
     /// <summary>Finds the last entry at or before <paramref name="id"/>; none if all are after it.</summary>
-    public IdPlace SeekBack(StreamId id)
+    public IdPosition SeekBack(StreamId id)
     {
-        IdPlace place = Seek(id);
+        IdPosition place = Seek(id);
         return !IsNone(place) && IdAt(place) == id ? place : Previous(place);
     }
 
-    public IdPlace Next(IdPlace place) =>
+    public IdPosition Next(IdPosition place) =>
         place.Index + 1 < _pages[place.Page].Count
-            ? place with { Index = place.Index + 1 } : new IdPlace(place.Page + 1, 0);
+            ? place with { Index = place.Index + 1 } : new IdPosition(place.Page + 1, 0);
 
-    public IdPlace Previous(IdPlace place) =>
+    public IdPosition Previous(IdPosition place) =>
         place.Index > 0 ? place with { Index = place.Index - 1 }
-        : place.Page > _first ? new IdPlace(place.Page - 1, _pages[place.Page - 1].Count - 1)
-        : new IdPlace(_first - 1, 0);
+        : place.Page > _first ? new IdPosition(place.Page - 1, _pages[place.Page - 1].Count - 1)
+        : new IdPosition(_first - 1, 0);
 
-    public bool TryFind(StreamId id, out IdPlace place)
+    public bool TryFind(StreamId id, out IdPosition place)
     {
         place = Seek(id);
         return !IsNone(place) && IdAt(place) == id;
@@ -106,7 +106,7 @@ internal sealed class IdTable<T>
         if (page < _first)
         {
             if (_end == _first)
-                InsertPage(_first, new Page(SmallestPage) { Edition = Edition });
+                InsertPage(_first, new Page(MinPageCapacity) { Edition = Generation });
             page = _first;
         }
 
@@ -114,18 +114,18 @@ internal sealed class IdTable<T>
         if (index < _pages[page].Count && _pages[page].IdAt(index) == id)
             return false;
         if (_pages[page].IsFull)
-            (page, index) = MakeRoom(page, index);
-        Page target = OwnPage(page);
+            (page, index) = SplitForInsert(page, index);
+        Page target = GetWritablePage(page);
         long before = target.MemoryBytes;
         target.Insert(index, id, value);
-        Weigh(target.MemoryBytes - before);
+        AddMemory(target.MemoryBytes - before);
         Count++;
         return true;
     }
 
-    public void RemoveAt(IdPlace place)
+    public void RemoveAt(IdPosition place)
     {
-        Page page = OwnPage(place.Page);
+        Page page = GetWritablePage(place.Page);
         page.Remove(place.Index);
         Count--;
         if (page.Count == 0)
@@ -161,17 +161,17 @@ internal sealed class IdTable<T>
     /// Makes space in a full page and returns the position to insert at. Appending starts a new page; any other insert
     /// splits the page in half.
     /// </summary>
-    private (int Page, int Index) MakeRoom(int page, int index)
+    private (int Page, int Index) SplitForInsert(int page, int index)
     {
         int count = _pages[page].Count;
         if (page == _end - 1 && index == count)
         {
-            InsertPage(_end, new Page(PageSize) { Edition = Edition });
+            InsertPage(_end, new Page(PageSize) { Edition = Generation });
             return (_end - 1, 0);
         }
 
-        Page left = OwnPage(page);
-        Page right = new(PageSize) { Edition = Edition };
+        Page left = GetWritablePage(page);
+        Page right = new(PageSize) { Edition = Generation };
         left.MoveTo(right, count / 2);
         InsertPage(page + 1, right);
         return index > count / 2 ? (page + 1, index - count / 2) : (page, index);
@@ -179,31 +179,31 @@ internal sealed class IdTable<T>
 
     private void Merge(int page)
     {
-        Page target = OwnPage(page);
+        Page target = GetWritablePage(page);
         long before = target.MemoryBytes;
         target.Append(_pages[page + 1]);
-        Weigh(target.MemoryBytes - before);
+        AddMemory(target.MemoryBytes - before);
         RemovePage(page + 1);
     }
 
     /// <summary>Adds bytes to the table's size and to the tally.</summary>
-    private void Weigh(long bytes)
+    private void AddMemory(long bytes)
     {
         _bytes += bytes;
         _tally.Bytes += bytes;
     }
 
-    private Page OwnPage(int page)
+    private Page GetWritablePage(int page)
     {
         ref Page found = ref _pages[page];
-        if (found.Edition != Edition)
-            found = found.Copy(Edition);
+        if (found.Edition != Generation)
+            found = found.Copy(Generation);
         return found;
     }
 
     private void InsertPage(int at, Page page)
     {
-        Weigh(page.MemoryBytes);
+        AddMemory(page.MemoryBytes);
         if (_end == _pages.Length)
         {
             int count = _end - _first;
@@ -220,7 +220,7 @@ internal sealed class IdTable<T>
 
     private void RemovePage(int at)
     {
-        Weigh(-_pages[at].MemoryBytes);
+        AddMemory(-_pages[at].MemoryBytes);
         if (at == _first)
         {
             _pages[_first++] = null!;

@@ -7,17 +7,17 @@ namespace Redis.Server.Engine;
 internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
     // The default node size, and the space reserved for a node, which its last entry may overfill.
-    private const int UsualSize = 4096;
-    private const int NodeRoom = UsualSize + 512;
+    private const int DefaultNodeSize = 4096;
+    private const int NodeCapacity = DefaultNodeSize + 512;
 
     // Offset 0 is skipped, because it marks a listpack that has its own array.
     private const int FirstNode = 8;
 
-    private const int SmallestBlock = 16 * 1024;
-    private const int LargestBlock = 256 * 1024;
+    private const int MinBlockSize = 16 * 1024;
+    private const int MaxBlockSize = 256 * 1024;
 
     // A block is at most this fraction of the stream, which bounds the unused space.
-    private const int FewestBlocks = 8;
+    private const int MinBlockCount = 8;
 
     // The block that is being filled, and where its next node begins.
     private byte[]? _block;
@@ -30,26 +30,26 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// <param name="streamBytes">The size of all the stream's nodes.</param>
     public ListPack Begin(int entryBytes, long streamBytes)
     {
-        if (entryBytes > UsualSize)
+        if (entryBytes > DefaultNodeSize)
             return ListPack.Create();
-        if (streamBytes < FewestBlocks * SmallestBlock)
-            return ListPack.Create(UsualSize);
-        if (_block is null || _next + NodeRoom > _block.Length)
+        if (streamBytes < MinBlockCount * MinBlockSize)
+            return ListPack.Create(DefaultNodeSize);
+        if (_block is null || _next + NodeCapacity > _block.Length)
         {
-            int size = (int)Math.Min(streamBytes / FewestBlocks, LargestBlock);
+            int size = (int)Math.Min(streamBytes / MinBlockCount, MaxBlockSize);
             _block = _empty?.Length >= size ? _empty : GC.AllocateUninitializedArray<byte>(size);
             _empty = null;
             _next = FirstNode;
         }
 
-        return ListPack.CreateIn(_block, _next, NodeRoom);
+        return ListPack.CreateIn(_block, _next, NodeCapacity);
     }
 
     /// <summary>Releases the unused capacity of the last node once it is full.</summary>
     public void Close(ref StreamNode node)
     {
-        if (node.Pack.Holder == _block)
-            _next = node.GiveBackRoom();
+        if (node.Pack.BackingArray == _block)
+            _next = node.ShrinkSlice();
         else
             node.Trim();
     }
@@ -61,45 +61,45 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// Handles a removed node. If few nodes remain in its block they move out, and the block is reused unless a copy of
     /// the stream shares it. Returns the change in the moved nodes' memory.
     /// </summary>
-    public long Remove(StreamId id, in StreamNode gone, long streamBytes)
+    public long Remove(StreamId id, in StreamNode removed, long streamBytes)
     {
-        if (streamBytes < LargestBlock)
+        if (streamBytes < MaxBlockSize)
             _empty = null;
-        byte[] block = gone.Pack.Holder;
-        if (!gone.Pack.IsPart)
+        byte[] block = removed.Pack.BackingArray;
+        if (!removed.Pack.IsSlice)
             return 0;
 
         // The nodes of a block are adjacent in the table too, apart from those that have already moved out.
-        IdPlace first = nodes.Seek(id);
-        IdPlace before = nodes.Previous(first);
+        IdPosition first = nodes.Seek(id);
+        IdPosition before = nodes.Previous(first);
         for (; IsIn(block, before); before = nodes.Previous(before))
             first = before;
-        IdPlace end = first;
+        IdPosition end = first;
         int left = 0;
         for (; IsIn(block, end); end = nodes.Next(end))
             left += nodes.ValueAt(end).Pack.Capacity;
 
         // Nodes at the start of a long stream will be trimmed soon, so they are not worth moving.
-        if (left > (nodes.IsNone(before) && streamBytes > LargestBlock ? 0 : block.Length / 4))
+        if (left > (nodes.IsNone(before) && streamBytes > MaxBlockSize ? 0 : block.Length / 4))
             return 0;
         long more = 0;
-        for (IdPlace at = first; at != end; at = nodes.Next(at))
+        for (IdPosition at = first; at != end; at = nodes.Next(at))
         {
-            ref StreamNode node = ref nodes.ForChange(at);
+            ref StreamNode node = ref nodes.ValueForWrite(at);
             more -= node.MemoryBytes;
-            node.LeaveBlock(nodes.Edition);
+            node.Detach(nodes.Generation);
             more += node.MemoryBytes;
         }
 
         if (_block == block)
             _block = null;
-        if (gone.IsOwn(nodes.Edition) && HidesNone(before) && HidesNone(end) && streamBytes >= LargestBlock)
+        if (removed.IsUnshared(nodes.Generation) && IsBlockBoundary(before) && IsBlockBoundary(end) && streamBytes >= MaxBlockSize)
             _empty = block;
         return more;
     }
 
-    private bool IsIn(byte[] block, IdPlace place) => !nodes.IsNone(place) && nodes.ValueAt(place).Pack.Holder == block;
+    private bool IsIn(byte[] block, IdPosition place) => !nodes.IsNone(place) && nodes.ValueAt(place).Pack.BackingArray == block;
 
     /// <summary>Whether the block can have no more nodes beyond this position.</summary>
-    private bool HidesNone(IdPlace place) => nodes.IsNone(place) || nodes.ValueAt(place).Pack.IsPart;
+    private bool IsBlockBoundary(IdPosition place) => nodes.IsNone(place) || nodes.ValueAt(place).Pack.IsSlice;
 }

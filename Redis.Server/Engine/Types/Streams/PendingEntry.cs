@@ -12,9 +12,9 @@ internal readonly record struct PendingEntry(StreamId Id, StreamConsumer? Consum
     public ReadOnlySpan<byte> ConsumerName => Consumer is null ? default : Consumer.Name;
 
     /// <summary>
-    /// Whether the entry is unowned or has been idle for at least <paramref name="least"/> milliseconds.
+    /// Whether the entry is unowned or has been idle for at least <paramref name="minIdle"/> milliseconds.
     /// </summary>
-    public bool IsIdle(long now, long least) => Consumer is null || least <= 0 || now - DeliveryTime >= least;
+    public bool IsIdle(long now, long minIdle) => Consumer is null || minIdle <= 0 || now - DeliveryTime >= minIdle;
 
     /// <summary>
     /// The delivery count after one more delivery. It saturates, but wraps around in groups before

@@ -14,7 +14,7 @@ internal ref struct ProducerArguments
     private bool _isAutomatic;
 
     /// <summary>Whether either option was given.</summary>
-    public bool IsGiven { get; private set; }
+    public bool IsSpecified { get; private set; }
 
     /// <summary>The producer's name.</summary>
     public ReadOnlySpan<byte> Name { get; private set; }
@@ -25,7 +25,7 @@ internal ref struct ProducerArguments
     /// <summary>
     /// The IDMPAUTO id as release 0.2.0 computed it, which a stream may still store; otherwise empty.
     /// </summary>
-    public ReadOnlySpan<byte> FormerId { get; private set; }
+    public ReadOnlySpan<byte> LegacyId { get; private set; }
 
     /// <summary>
     /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
@@ -43,13 +43,13 @@ internal ref struct ProducerArguments
         }
 
         hasFailed = true;
-        if (IsGiven)
+        if (IsSpecified)
         {
             context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO specified multiple times"u8);
             return false;
         }
 
-        (IsGiven, _isAutomatic) = (true, isAutomatic);
+        (IsSpecified, _isAutomatic) = (true, isAutomatic);
         Name = args[index + 1];
         Id = isAutomatic ? default : args[index + 2];
         if (Name.IsEmpty || (Id.IsEmpty && !isAutomatic))
@@ -70,8 +70,8 @@ internal ref struct ProducerArguments
     {
         if (!_isAutomatic)
             return;
-        FormerId = FormerIdOf(pairs);
-        Id = groupVersion >= GroupVersion.Redis88Details ? IdOf(pairs) : FormerId;
+        LegacyId = LegacyIdOf(pairs);
+        Id = groupVersion >= GroupVersion.Redis88Details ? IdOf(pairs) : LegacyId;
     }
 
     /// <summary>
@@ -101,7 +101,7 @@ internal ref struct ProducerArguments
         return id;
     }
 
-    private static byte[] FormerIdOf(CommandArgs pairs)
+    private static byte[] LegacyIdOf(CommandArgs pairs)
     {
         UInt128 sum = 0;
         Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];

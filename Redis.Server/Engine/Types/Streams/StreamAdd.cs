@@ -33,13 +33,13 @@ internal static class StreamAdd
                 return;
             if (!args.Is(at, "nomkstream"u8))
                 break;
-            addition.IsOnlyIfThere = true;
+            addition.NoMkStream = true;
             at++;
         }
 
         if (at < args.Count && !TryId(context, args[at], out addition.Id, out addition.Given))
             return;
-        if (addition.Producer.IsGiven && addition.Given != Given.Nothing && !context.IsFromSource)
+        if (addition.Producer.IsSpecified && addition.Given != Given.Nothing && !context.IsFromSource)
         {
             context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"u8);
             return;
@@ -47,7 +47,7 @@ internal static class StreamAdd
 
         if (!options.TryFinish(context, out StreamTrim rule))
             return;
-        addition.Trim = options.IsGiven ? rule : null;
+        addition.Trim = options.IsSpecified ? rule : null;
         if (args.Count - at < 3 || (args.Count - at) % 2 == 0)
             context.Reply.Error("ERR wrong number of arguments for 'xadd' command"u8);
         else if (addition.Given == Given.All && addition.Id == StreamId.Min)
@@ -59,15 +59,15 @@ internal static class StreamAdd
     private static void Add(
         CommandContext context, ReadOnlySpan<byte> key, StreamValue? stream, CommandArgs pairs, Addition addition)
     {
-        if (stream is null && addition.IsOnlyIfThere)
+        if (stream is null && addition.NoMkStream)
         {
             context.Reply.Null();
             return;
         }
 
         addition.Producer.Complete(pairs, context.Version);
-        if (addition.Producer.IsGiven && addition.Given == Given.Nothing
-            && IsThere(context, stream?.Producers, addition.Producer))
+        if (addition.Producer.IsSpecified && addition.Given == Given.Nothing
+            && TryReplyDuplicate(context, stream?.Producers, addition.Producer))
         {
             return;
         }
@@ -99,26 +99,26 @@ internal static class StreamAdd
         }
 
         stream.Append(id, pairs, context.Options);
-        if (addition.Producer.IsGiven)
-            stream.MakeProducers().Add(addition.Producer.Name, addition.Producer.Id, id);
+        if (addition.Producer.IsSpecified)
+            stream.GetOrCreateProducers().Add(addition.Producer.Name, addition.Producer.Id, id);
         context.Reply.StreamId(id);
-        context.Keyspace.Modified(key, EventClass.Stream, "xadd"u8);
+        context.Keyspace.SignalModified(key, EventClass.Stream, "xadd"u8);
         if (addition.Trim is { } rule && StreamDeletion.Trim(context, key, stream, rule) > 0)
             context.Keyspace.Notify(EventClass.Stream, "xtrim"u8, key);
-        context.Databases.Blocked.KeyAppeared(context.Keyspace.Number, key);
+        context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, key);
     }
 
     /// <summary>
     /// Detects a duplicate and replies with the original entry's id. A command replicated from Redis always counts as
     /// one, because Redis propagates an XADD without an explicit id only if it added nothing.
     /// </summary>
-    private static bool IsThere(CommandContext context, StreamProducers? producers, ProducerArguments producer)
+    private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers, ProducerArguments producer)
     {
         StreamId earlier = default;
         bool exists = producers is not null
             && (producers.TryFind(producer.Name, producer.Id, context.Now, out earlier)
-                || (!producer.FormerId.IsEmpty
-                    && producers.TryFind(producer.Name, producer.FormerId, context.Now, out earlier)));
+                || (!producer.LegacyId.IsEmpty
+                    && producers.TryFind(producer.Name, producer.LegacyId, context.Now, out earlier)));
         if (exists)
         {
             producers!.Duplicates++;
@@ -160,7 +160,7 @@ internal static class StreamAdd
     {
         public StreamId Id;
         public Given Given;
-        public bool IsOnlyIfThere;
+        public bool NoMkStream;
         public StreamTrim? Trim;
         public ProducerArguments Producer;
     }

@@ -46,12 +46,12 @@ internal struct StreamClaim
     /// Parses XAUTOCLAIM's arguments, including the start id and the maximum count. Returns false after replying with
     /// an error.
     /// </summary>
-    public static bool TryParseScan(CommandContext context, CommandArgs args, out StreamClaim claim, out StreamId start,
-        out long most)
+    public static bool TryParseAutoClaim(CommandContext context, CommandArgs args, out StreamClaim claim, out StreamId start,
+        out long maxCount)
     {
         claim = new StreamClaim { _deliveryTime = context.Now, _deliveryCount = UnchangedCount };
         start = default;
-        most = 100;
+        maxCount = 100;
         if (!context.TryInteger(args[4], long.MinValue, long.MaxValue, out claim._minIdle,
             "ERR Invalid min-idle-time argument for XAUTOCLAIM"u8)
             || !StreamArguments.TryStart(context, args[5], out start))
@@ -70,7 +70,7 @@ internal struct StreamClaim
                 context.Reply.Error(Errors.Syntax);
                 return false;
             }
-            else if (!context.TryInteger(args[++i], 1, long.MaxValue / 16, out most, "ERR COUNT must be > 0"u8))
+            else if (!context.TryInteger(args[++i], 1, long.MaxValue / 16, out maxCount, "ERR COUNT must be > 0"u8))
             {
                 return false;
             }
@@ -82,7 +82,7 @@ internal struct StreamClaim
     /// <summary>
     /// Claims an existing entry for a consumer. Returns false if it is not pending or not idle long enough.
     /// </summary>
-    public readonly bool TryTake(CommandContext context, StreamGroup group, StreamConsumer consumer, StreamId id)
+    public readonly bool TryClaim(CommandContext context, StreamGroup group, StreamConsumer consumer, StreamId id)
     {
         bool isPending = group.TryFindPending(id, out PendingEntry pending);
         if (isPending ? !pending.IsIdle(context.Now, _minIdle) : !_addsPending)

@@ -15,7 +15,7 @@ internal static class StreamClaimWait
         if (!StreamReadArguments.TryParse(context, args, isGroup: true, out StreamReadArguments read) || !read.Claims)
             return long.MaxValue;
         // An entry delivered from now on cannot become claimable before this time.
-        long next = Later(context.Now, read.LeastIdle);
+        long next = SaturatingAdd(context.Now, read.MinIdle);
         for (int i = 0; i < read.KeyCount; i++)
         {
             if (args[read.FirstId + i] is not [(byte)'>']
@@ -25,17 +25,17 @@ internal static class StreamClaimWait
                 continue;
             }
 
-            List<StreamId> oldest = StreamDelivery.Claimable(context, stream, group, leastIdle: 0, most: 1);
+            List<StreamId> oldest = StreamDelivery.FindClaimable(context, stream, group, minIdle: 0, maxCount: 1);
             if (oldest.Count == 0)
                 continue;
             group.TryFindPending(oldest[0], out PendingEntry pending);
-            if (pending.IsIdle(context.Now, read.LeastIdle))
+            if (pending.IsIdle(context.Now, read.MinIdle))
                 key = args[read.FirstKey + i];
-            next = Math.Min(next, Later(pending.DeliveryTime, read.LeastIdle));
+            next = Math.Min(next, SaturatingAdd(pending.DeliveryTime, read.MinIdle));
         }
 
         return next;
     }
 
-    private static long Later(long time, long by) => time > long.MaxValue - by ? long.MaxValue : time + by;
+    private static long SaturatingAdd(long time, long by) => time > long.MaxValue - by ? long.MaxValue : time + by;
 }

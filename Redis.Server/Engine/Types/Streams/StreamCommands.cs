@@ -78,7 +78,7 @@ internal static class StreamCommands
         for (int i = 0; i < count && stream is not null; i++)
             deleted += stream.Delete(ids[i]) ? 1 : 0;
         if (deleted > 0)
-            context.Keyspace.Modified(args[1], EventClass.Stream, "xdel"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.Stream, "xdel"u8);
         context.Reply.Integer(deleted);
     }
 
@@ -94,7 +94,7 @@ internal static class StreamCommands
             return;
         }
 
-        if (!options.TryFinish(context, out StreamTrim rule, isNeeded: true)
+        if (!options.TryFinish(context, out StreamTrim rule, isRequired: true)
             || !context.TryWrite(args[1], out StreamValue? stream))
         {
             return;
@@ -102,7 +102,7 @@ internal static class StreamCommands
 
         long trimmed = stream is null ? 0 : StreamDeletion.Trim(context, args[1], stream, rule);
         if (trimmed > 0)
-            context.Keyspace.Modified(args[1], EventClass.Stream, "xtrim"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.Stream, "xtrim"u8);
         context.Reply.Integer(trimmed);
     }
 

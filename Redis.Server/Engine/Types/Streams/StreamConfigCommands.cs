@@ -28,8 +28,8 @@ internal static class StreamConfigCommands
             return;
         if (!stream.Contains(entry))
             context.Reply.Error("ERR No such message in stream"u8);
-        else if (!stream.MakeProducers().TryFind(args[2], args[3], context.Now, out StreamId earlier))
-            Remember(context, stream.MakeProducers(), args, entry);
+        else if (!stream.GetOrCreateProducers().TryFind(args[2], args[3], context.Now, out StreamId earlier))
+            Remember(context, stream.GetOrCreateProducers(), args, entry);
         else if (earlier == entry)
             context.Reply.Ok();
         else
@@ -63,8 +63,8 @@ internal static class StreamConfigCommands
             }
 
             if (!(isDuration
-                ? TryRead(context, args[i + 1], "IDMP-DURATION", StreamProducers.LongestDuration, "seconds", ref duration)
-                : TryRead(context, args[i + 1], "IDMP-MAXSIZE", StreamProducers.HighestMost, "entries", ref maxSize)))
+                ? TryRead(context, args[i + 1], "IDMP-DURATION", StreamProducers.MaxDuration, "seconds", ref duration)
+                : TryRead(context, args[i + 1], "IDMP-MAXSIZE", StreamProducers.MaxSizeLimit, "entries", ref maxSize)))
             {
                 return;
             }
@@ -76,8 +76,8 @@ internal static class StreamConfigCommands
             return;
         }
 
-        StreamProducers producers = stream.MakeProducers();
-        producers.Configure(duration > 0 ? duration : producers.Duration, maxSize > 0 ? maxSize : producers.Most);
+        StreamProducers producers = stream.GetOrCreateProducers();
+        producers.Configure(duration > 0 ? duration : producers.Duration, maxSize > 0 ? maxSize : producers.MaxSize);
         context.Reply.Ok();
     }
 

@@ -3,11 +3,11 @@ namespace Redis.Server.Engine;
 /// <summary>A consumer in a consumer group.</summary>
 internal sealed class StreamConsumer : INamed
 {
-    private const int OwnBytes = 120;
+    private const int OverheadBytes = 120;
 
     private readonly byte[] _name;
 
-    public StreamConsumer(byte[] name, int number, MemoryTally tally)
+    public StreamConsumer(byte[] name, int number, MemoryCounter tally)
         : this(name, number, new IdTable<Nothing>(tally)) => tally.Bytes += MemoryBytes;
 
     private StreamConsumer(byte[] name, int number, IdTable<Nothing> pending)
@@ -32,13 +32,13 @@ internal sealed class StreamConsumer : INamed
     public int Number { get; }
 
     /// <summary>Its memory, excluding the pending entries.</summary>
-    public long MemoryBytes => OwnBytes + HeapSize.Array(_name.Length);
+    public long MemoryBytes => OverheadBytes + HeapSize.Array(_name.Length);
 
     /// <summary>The ids of its pending entries. The group stores their delivery times and counts.</summary>
     public IdTable<Nothing> Pending { get; }
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public StreamConsumer Share(MemoryTally tally)
+    public StreamConsumer Share(MemoryCounter tally)
     {
         tally.Bytes += MemoryBytes;
         return new StreamConsumer(_name, Number, Pending.Share(tally)) { SeenTime = SeenTime, ActiveTime = ActiveTime };

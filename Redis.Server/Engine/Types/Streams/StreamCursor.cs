@@ -11,7 +11,7 @@ internal ref struct StreamCursor
     private readonly StreamId _to;
     private readonly bool _isReverse;
     private readonly int _offsetBefore; // the offset of the marked entry, or 0 without a mark
-    private IdPlace _place;
+    private IdPosition _place;
     private bool _isLoaded;
 
     // The current node: its id, its listpack, and the positions of the first master field and of the 0 after the last.
@@ -24,7 +24,7 @@ internal ref struct StreamCursor
     // The current entry: the positions of its next element and of the next master field, and the fields remaining.
     private int _next;
     private int _name;
-    private int _left;
+    private int _remainingFields;
     private bool _hasSameFields;
 
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse)
@@ -38,7 +38,7 @@ internal ref struct StreamCursor
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamMark before)
         : this(nodes, from, StreamId.Max, isReverse: false, before.Place) => _offsetBefore = before.Offset;
 
-    private StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse, IdPlace place)
+    private StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse, IdPosition place)
     {
         _nodes = nodes;
         _from = from;
@@ -60,7 +60,7 @@ internal ref struct StreamCursor
     public PackedElement Value { get; private set; }
 
     /// <summary>The position of the current entry's node.</summary>
-    public readonly IdPlace Node => _place;
+    public readonly IdPosition Node => _place;
 
     /// <summary>The position of the current entry's flags in its node.</summary>
     public int Position { get; private set; }
@@ -70,7 +70,7 @@ internal ref struct StreamCursor
     /// </summary>
     public StreamMark Mark(long removals)
     {
-        PassFields();
+        SkipFields();
         return new StreamMark(Id, _master, _place, _next - _masterEnd, removals);
     }
 
@@ -79,7 +79,7 @@ internal ref struct StreamCursor
     {
         while (true)
         {
-            int flags = _isLoaded ? _isReverse ? EntryBefore() : EntryBehind() : ListPack.None;
+            int flags = _isLoaded ? _isReverse ? PreviousEntryPosition() : NextEntryPosition() : ListPack.None;
             if (flags == ListPack.None)
             {
                 if (!LoadNode())
@@ -98,9 +98,9 @@ internal ref struct StreamCursor
     /// <summary>Advances to the entry's next field. Returns false at the end.</summary>
     public bool MoveNextField()
     {
-        if (_left == 0)
+        if (_remainingFields == 0)
             return false;
-        _left--;
+        _remainingFields--;
         if (_hasSameFields)
         {
             Field = _pack[_name];
@@ -120,25 +120,25 @@ internal ref struct StreamCursor
     /// <summary>
     /// Returns the position of the next entry's flags, or of the node's first; none at the end of the node.
     /// </summary>
-    private int EntryBehind()
+    private int NextEntryPosition()
     {
         if (Position == ListPack.None)
             return _pack.Next(_masterEnd);
-        PassFields();
+        SkipFields();
         return _pack.Next(_next); // skip the entry's trailing element count
     }
 
-    private void PassFields()
+    private void SkipFields()
     {
-        for (int elements = _hasSameFields ? _left : 2 * _left; elements > 0; elements--)
+        for (int elements = _hasSameFields ? _remainingFields : 2 * _remainingFields; elements > 0; elements--)
             _next = _pack.Next(_next);
-        _left = 0;
+        _remainingFields = 0;
     }
 
     /// <summary>
     /// Returns the position of the previous entry's flags, or of the node's last; none at the start of the node.
     /// </summary>
-    private readonly int EntryBefore()
+    private readonly int PreviousEntryPosition()
     {
         int count = Position == ListPack.None ? _pack.Last : _pack.Previous(Position);
         if (count == _masterEnd)
@@ -169,7 +169,7 @@ internal ref struct StreamCursor
         if (isFirst && _offsetBefore > 0)
             Position = _next = _masterEnd + _offsetBefore;
         else if (isFirst && !_isReverse && _master < _from)
-            PassOver();
+            SeekFromNodeEnd();
         return true;
     }
 
@@ -177,15 +177,15 @@ internal ref struct StreamCursor
     /// Seeks to the start of the range from the node's end if that is nearer, since most readers want the newest
     /// entries.
     /// </summary>
-    private void PassOver()
+    private void SeekFromNodeEnd()
     {
-        ReadEntry(EntryBefore());
+        ReadEntry(PreviousEntryPosition());
         bool isNearEnd = Id < _from || (Id.Milliseconds != _master.Milliseconds
             ? _from.Milliseconds - _master.Milliseconds > (Id.Milliseconds - _master.Milliseconds) / 2
             : _from.Sequence - _master.Sequence > (Id.Sequence - _master.Sequence) / 2);
         while (isNearEnd && Id >= _from)
         {
-            int before = EntryBefore();
+            int before = PreviousEntryPosition();
             isNearEnd = before != ListPack.None;
             if (isNearEnd)
                 ReadEntry(before);
@@ -213,7 +213,7 @@ internal ref struct StreamCursor
 
         _name = _firstName;
         _next = position;
-        _left = FieldCount;
+        _remainingFields = FieldCount;
         return (flags & StreamNode.Deleted) == 0;
     }
 }

@@ -63,14 +63,14 @@ internal static class StreamDeleteCommands
         }
 
         if (deleted > 0)
-            context.Keyspace.Modified(args[1], EventClass.Stream, "xdel"u8);
+            context.Keyspace.SignalModified(args[1], EventClass.Stream, "xdel"u8);
     }
 
     private static bool Acknowledge(CommandContext context, ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
         if (!group.Acknowledge(id))
             return false;
-        context.Effects?.Dropped(key, group, id);
+        context.Effects?.OnPendingEntryDropped(key, group, id);
         return true;
     }
 

@@ -11,9 +11,9 @@ internal static class StreamDelivery
         CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
         in StreamReadArguments read)
     {
-        List<StreamId> claimed = read.Claims ? Claimable(context, stream, group, read.LeastIdle, read.Most) : [];
-        StreamCursor at = stream.NewTo(group);
-        bool hasNew = claimed.Count < read.Most && at.MoveNext();
+        List<StreamId> claimed = read.Claims ? FindClaimable(context, stream, group, read.MinIdle, read.MaxCount) : [];
+        StreamCursor at = stream.UndeliveredTo(group);
+        bool hasNew = claimed.Count < read.MaxCount && at.MoveNext();
         if (!hasNew && claimed.Count == 0)
             return false;
         StreamReadCommands.BeginKey(context.Reply, key);
@@ -30,40 +30,40 @@ internal static class StreamDelivery
 
         do
         {
-            group.NoteRead(stream, at.Id);
-            if (!read.IsAcknowledged)
+            group.RecordRead(stream, at.Id);
+            if (!read.IsNoAck)
             {
                 group.SetPending(at.Id, consumer, context.Now, deliveryCount: 1);
-                context.Effects?.Delivered(key, group, at.Id);
+                context.Effects?.OnDelivered(key, group, at.Id);
             }
 
             if (read.Claims)
                 ReplyDelivered(context.Reply, ref at, idle: 0, deliveries: 0);
             else
                 context.Reply.Entry(ref at);
-            group.Reached = stream.Mark(ref at);
+            group.LastDeliveredMark = stream.Mark(ref at);
             count++;
         }
-        while (count < read.Most && at.MoveNext());
-        if (!read.IsAcknowledged || claimed.Count > 0)
+        while (count < read.MaxCount && at.MoveNext());
+        if (!read.IsNoAck || claimed.Count > 0)
             consumer.ActiveTime = context.Now;
-        context.Effects?.HasRead(key, group);
+        context.Effects?.OnGroupAdvanced(key, group);
         context.Reply.EndDeferred(place, '*', count);
         return true;
     }
 
     /// <summary>
-    /// Returns at most <paramref name="most"/> pending entries that have been idle long enough, in claim order. Deleted
+    /// Returns at most <paramref name="maxCount"/> pending entries that have been idle long enough, in claim order. Deleted
     /// entries are skipped.
     /// </summary>
-    public static List<StreamId> Claimable(
-        CommandContext context, StreamValue stream, StreamGroup group, long leastIdle, long most)
+    public static List<StreamId> FindClaimable(
+        CommandContext context, StreamValue stream, StreamGroup group, long minIdle, long maxCount)
     {
         List<StreamId> found = [];
         foreach (StreamId id in group.InOrderOfDelivery)
         {
-            if (found.Count >= most || !group.TryFindPending(id, out PendingEntry pending)
-                || !pending.IsIdle(context.Now, leastIdle))
+            if (found.Count >= maxCount || !group.TryFindPending(id, out PendingEntry pending)
+                || !pending.IsIdle(context.Now, minIdle))
             {
                 break;
             }
@@ -80,7 +80,7 @@ internal static class StreamDelivery
     {
         group.TryFindPending(id, out PendingEntry before);
         group.SetPending(id, consumer, context.Now, before.NextCount(context.Version));
-        context.Effects?.Delivered(key, group, id);
+        context.Effects?.OnDelivered(key, group, id);
         StreamCursor entry = stream.Range(id, id);
         entry.MoveNext();
         ReplyDelivered(context.Reply, ref entry, Math.Max(0, context.Now - before.DeliveryTime), before.DeliveryCount);
@@ -98,14 +98,14 @@ internal static class StreamDelivery
     }
 
     /// <summary>Finds or creates a consumer and updates its seen time.</summary>
-    public static StreamConsumer Consumer(CommandContext context, ReadOnlySpan<byte> key, StreamGroup group,
+    public static StreamConsumer GetOrAddConsumer(CommandContext context, ReadOnlySpan<byte> key, StreamGroup group,
         ReadOnlySpan<byte> name)
     {
         StreamConsumer? consumer = group.FindConsumer(name);
         if (consumer is null)
         {
             consumer = group.AddConsumer(name, context.Now)!;
-            context.Effects?.Appeared(key, group, name);
+            context.Effects?.OnConsumerCreated(key, group, name);
             context.Keyspace.Notify(EventClass.Stream, "xgroup-createconsumer"u8, key);
         }
 
@@ -117,9 +117,9 @@ internal static class StreamDelivery
     /// Replies with the key and the consumer's pending entries after an id, which counts as another delivery. For a
     /// deleted entry only the id is returned.
     /// </summary>
-    public static void Repeat(
+    public static void ReplyHistory(
         CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
-        StreamId after, long most)
+        StreamId after, long maxCount)
     {
         RespWriter reply = context.Reply;
         StreamReadCommands.BeginKey(reply, key);
@@ -127,7 +127,7 @@ internal static class StreamDelivery
         int count = 0;
         if (after.TryNext(out StreamId first))
         {
-            for (StreamGroup.PendingCursor at = group.PendingOf(consumer, first, StreamId.Max); count < most
+            for (StreamGroup.PendingCursor at = group.PendingOf(consumer, first, StreamId.Max); count < maxCount
                 && at.MoveNext(); count++)
             {
                 PendingEntry pending = at.Current;
@@ -135,7 +135,7 @@ internal static class StreamDelivery
                 if (entry.MoveNext())
                 {
                     group.SetPending(pending.Id, consumer, context.Now, pending.NextCount(context.Version));
-                    context.Effects?.Delivered(key, group, pending.Id);
+                    context.Effects?.OnDelivered(key, group, pending.Id);
                     reply.Entry(ref entry);
                     continue;
                 }

@@ -6,13 +6,13 @@ internal sealed class StreamGroup : INamed
     /// <summary>The value of <see cref="EntriesRead"/> when it is unknown.</summary>
     public const long UnknownCount = -1;
 
-    private const int OwnBytes = 250;
+    private const int OverheadBytes = 250;
 
     // The consumer number of an unowned entry.
-    private const int Nobody = -1;
+    private const int NoOwner = -1;
 
     private readonly byte[] _name;
-    private readonly MemoryTally _tally;
+    private readonly MemoryCounter _tally;
     private readonly IdTable<Delivery> _pending;
     private readonly NameTable<StreamConsumer> _consumers;
 
@@ -21,10 +21,10 @@ internal sealed class StreamGroup : INamed
     private readonly Stack<int> _free;
 
     // Released entries store this sequence number as their delivery time, which preserves their order.
-    private long _lastGivenBack;
+    private long _lastReleaseSequence;
     private DeliveryOrder? _order;
 
-    public StreamGroup(ReadOnlySpan<byte> name, MemoryTally tally)
+    public StreamGroup(ReadOnlySpan<byte> name, MemoryCounter tally)
     {
         _name = name.ToArray();
         _tally = tally;
@@ -35,7 +35,7 @@ internal sealed class StreamGroup : INamed
         tally.Bytes += MemoryBytes;
     }
 
-    private StreamGroup(StreamGroup other, MemoryTally tally)
+    private StreamGroup(StreamGroup other, MemoryCounter tally)
     {
         _name = other._name;
         _tally = tally;
@@ -44,7 +44,7 @@ internal sealed class StreamGroup : INamed
         _numbered = [.. other._numbered.Select(consumer => consumer is null ? null : _consumers.Find(consumer.Name))];
         _free = new Stack<int>(other._free);
         (LastDeliveredId, EntriesRead) = (other.LastDeliveredId, other.EntriesRead);
-        (GivenBackCount, _lastGivenBack) = (other.GivenBackCount, other._lastGivenBack);
+        (ReleasedCount, _lastReleaseSequence) = (other.ReleasedCount, other._lastReleaseSequence);
         tally.Bytes += MemoryBytes;
     }
 
@@ -54,7 +54,7 @@ internal sealed class StreamGroup : INamed
     public StreamId LastDeliveredId { get; set; }
 
     /// <summary>A cached position of the last delivered entry; not replicated state.</summary>
-    public StreamMark Reached { get; set; }
+    public StreamMark LastDeliveredMark { get; set; }
 
     /// <summary>
     /// The number of entries since the stream's creation that the group has read or skipped, or -1 if unknown.
@@ -68,7 +68,7 @@ internal sealed class StreamGroup : INamed
     public int PendingCount => _pending.Count;
 
     /// <summary>The number of pending entries that were released (XNACK) and have no owner.</summary>
-    public int GivenBackCount { get; private set; }
+    public int ReleasedCount { get; private set; }
 
     /// <summary>
     /// The pending entries in claim order: first the released ones, then the delivered ones, oldest first.
@@ -82,13 +82,13 @@ internal sealed class StreamGroup : INamed
     public StreamId LastPendingId => _pending.IdAt(_pending.Last);
 
     /// <summary>The group's memory, excluding consumers and pending entries.</summary>
-    public long MemoryBytes => OwnBytes + HeapSize.Array(_name.Length);
+    public long MemoryBytes => OverheadBytes + HeapSize.Array(_name.Length);
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public StreamGroup Share(MemoryTally tally) => new(this, tally);
+    public StreamGroup Share(MemoryCounter tally) => new(this, tally);
 
     /// <summary>Advances the last delivered id and the read count if the entry is new to the group.</summary>
-    public void NoteRead(StreamValue stream, StreamId id)
+    public void RecordRead(StreamValue stream, StreamId id)
     {
         if (id <= LastDeliveredId)
             return;
@@ -126,7 +126,7 @@ internal sealed class StreamGroup : INamed
         int count = consumer.PendingCount;
         for (IdTable<StreamConsumer.Nothing> ids = consumer.Pending; ids.Count > 0; ids.RemoveAt(ids.Last))
         {
-            if (_pending.TryFind(ids.IdAt(ids.Last), out IdPlace place))
+            if (_pending.TryFind(ids.IdAt(ids.Last), out IdPosition place))
                 RemoveAt(place);
         }
 
@@ -138,7 +138,7 @@ internal sealed class StreamGroup : INamed
     }
 
     /// <summary>Subtracts the group's memory from the stream's tally when the group is deleted.</summary>
-    public void Release()
+    public void ReleaseMemory()
     {
         foreach (StreamConsumer consumer in _consumers)
         {
@@ -153,7 +153,7 @@ internal sealed class StreamGroup : INamed
 
     public bool TryFindPending(StreamId id, out PendingEntry entry)
     {
-        bool isFound = _pending.TryFind(id, out IdPlace place);
+        bool isFound = _pending.TryFind(id, out IdPosition place);
         entry = isFound ? EntryAt(place) : default;
         return isFound;
     }
@@ -166,18 +166,18 @@ internal sealed class StreamGroup : INamed
     }
 
     /// <summary>Makes an entry pending without an owner (XNACK).</summary>
-    public void GiveBack(StreamId id, long deliveryCount)
+    public void ReleaseEntry(StreamId id, long deliveryCount)
     {
-        Store(id, new Delivery(++_lastGivenBack, deliveryCount, Nobody));
-        GivenBackCount++;
+        Store(id, new Delivery(++_lastReleaseSequence, deliveryCount, NoOwner));
+        ReleasedCount++;
     }
 
     /// <summary>Acknowledges an entry. Returns false if it was not pending.</summary>
     public bool Acknowledge(StreamId id)
     {
-        if (!_pending.TryFind(id, out IdPlace place))
+        if (!_pending.TryFind(id, out IdPosition place))
             return false;
-        Forget(_pending.ValueAt(place).Consumer, id);
+        RemoveFromConsumer(_pending.ValueAt(place).Consumer, id);
         RemoveAt(place);
         return true;
     }
@@ -191,29 +191,29 @@ internal sealed class StreamGroup : INamed
 
     /// <summary>Loads a pending entry whose owner the RDB file names later. Returns false for a duplicate.</summary>
     public bool TryLoadPending(StreamId id, long deliveryTime, long deliveryCount) =>
-        _pending.TryAdd(id, new Delivery(deliveryTime, deliveryCount, Nobody));
+        _pending.TryAdd(id, new Delivery(deliveryTime, deliveryCount, NoOwner));
 
     /// <summary>
     /// Marks a loaded entry as released, after those marked earlier. Returns false if it is not pending or has an
     /// owner.
     /// </summary>
-    public bool TryLoadGivenBack(StreamId id)
+    public bool TryLoadReleased(StreamId id)
     {
-        if (!_pending.TryFind(id, out IdPlace place) || _pending.ValueAt(place).Consumer != Nobody)
+        if (!_pending.TryFind(id, out IdPosition place) || _pending.ValueAt(place).Consumer != NoOwner)
             return false;
-        ref Delivery found = ref _pending.ForChange(place);
-        found = found with { Time = ++_lastGivenBack };
-        GivenBackCount++;
+        ref Delivery found = ref _pending.ValueForWrite(place);
+        found = found with { Time = ++_lastReleaseSequence };
+        ReleasedCount++;
         return true;
     }
 
     /// <summary>Returns the released entries in the order of their release.</summary>
-    public List<StreamId> GivenBack()
+    public List<StreamId> GetReleased()
     {
         List<(long Time, StreamId Id)> found = [];
-        for (IdPlace at = _pending.First; found.Count < GivenBackCount && !_pending.IsNone(at); at = _pending.Next(at))
+        for (IdPosition at = _pending.First; found.Count < ReleasedCount && !_pending.IsNone(at); at = _pending.Next(at))
         {
-            if (_pending.ValueAt(at).Consumer == Nobody)
+            if (_pending.ValueAt(at).Consumer == NoOwner)
                 found.Add((_pending.ValueAt(at).Time, _pending.IdAt(at)));
         }
 
@@ -224,9 +224,9 @@ internal sealed class StreamGroup : INamed
     /// <summary>Assigns the owner of a loaded entry. Returns false if it is not pending or already has one.</summary>
     public bool TryLoadOwner(StreamId id, StreamConsumer consumer)
     {
-        if (!_pending.TryFind(id, out IdPlace place) || _pending.ValueAt(place).Consumer != Nobody)
+        if (!_pending.TryFind(id, out IdPosition place) || _pending.ValueAt(place).Consumer != NoOwner)
             return false;
-        ref Delivery found = ref _pending.ForChange(place);
+        ref Delivery found = ref _pending.ValueForWrite(place);
         found = found with { Consumer = consumer.Number };
         return consumer.Pending.TryAdd(id, default);
     }
@@ -236,27 +236,27 @@ internal sealed class StreamGroup : INamed
     {
         _order?.Add(delivery.Time, id);
         if (_pending.TryAdd(id, delivery))
-            return Nobody;
-        _pending.TryFind(id, out IdPlace place);
-        ref Delivery found = ref _pending.ForChange(place);
+            return NoOwner;
+        _pending.TryFind(id, out IdPosition place);
+        ref Delivery found = ref _pending.ValueForWrite(place);
         Delivery before = found;
         found = delivery;
         if (before.Time != delivery.Time)
             _order?.Remove(before.Time, id);
-        if (before.Consumer != delivery.Consumer || before.Consumer == Nobody)
-            Forget(before.Consumer, id);
+        if (before.Consumer != delivery.Consumer || before.Consumer == NoOwner)
+            RemoveFromConsumer(before.Consumer, id);
         return before.Consumer;
     }
 
-    private void Forget(int consumer, StreamId id)
+    private void RemoveFromConsumer(int consumer, StreamId id)
     {
-        if (consumer == Nobody)
-            GivenBackCount--;
-        else if (_numbered[consumer]!.Pending.TryFind(id, out IdPlace place))
+        if (consumer == NoOwner)
+            ReleasedCount--;
+        else if (_numbered[consumer]!.Pending.TryFind(id, out IdPosition place))
             _numbered[consumer]!.Pending.RemoveAt(place);
     }
 
-    private void RemoveAt(IdPlace place)
+    private void RemoveAt(IdPosition place)
     {
         _order?.Remove(_pending.ValueAt(place).Time, _pending.IdAt(place));
         _pending.RemoveAt(place);
@@ -265,15 +265,15 @@ internal sealed class StreamGroup : INamed
     private DeliveryOrder MakeOrder()
     {
         DeliveryOrder order = new(_tally);
-        for (IdPlace at = _pending.First; !_pending.IsNone(at); at = _pending.Next(at))
+        for (IdPosition at = _pending.First; !_pending.IsNone(at); at = _pending.Next(at))
             order.Add(_pending.ValueAt(at).Time, _pending.IdAt(at));
         return order;
     }
 
-    private PendingEntry EntryAt(IdPlace place)
+    private PendingEntry EntryAt(IdPosition place)
     {
         Delivery delivery = _pending.ValueAt(place);
-        return delivery.Consumer == Nobody ? new PendingEntry(_pending.IdAt(place), null, 0, delivery.Count)
+        return delivery.Consumer == NoOwner ? new PendingEntry(_pending.IdAt(place), null, 0, delivery.Count)
             : new PendingEntry(_pending.IdAt(place), _numbered[delivery.Consumer], delivery.Time, delivery.Count);
     }
 
@@ -285,7 +285,7 @@ internal sealed class StreamGroup : INamed
         private readonly StreamGroup _group;
         private readonly StreamConsumer? _consumer;
         private readonly StreamId _to;
-        private IdPlace _next;
+        private IdPosition _next;
 
         public PendingCursor(StreamGroup group, StreamConsumer? consumer, StreamId from, StreamId to)
         {
@@ -299,7 +299,7 @@ internal sealed class StreamGroup : INamed
 
         public bool MoveNext()
         {
-            IdPlace place = _next;
+            IdPosition place = _next;
             if (_consumer is null)
             {
                 if (_group._pending.IsNone(place) || _group._pending.IdAt(place) > _to)

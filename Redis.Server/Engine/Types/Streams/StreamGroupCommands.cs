@@ -27,14 +27,14 @@ internal static class StreamGroupCommands
     {
         if (!TryOptions(context, args, mayMakeStream: true, out bool makesStream, out long entriesRead)
             || !context.TryWrite(args[2], out StreamValue? stream)
-            || (stream is null && !makesStream && !RefuseWithoutKey(context)))
+            || (stream is null && !makesStream && !FailMissingKey(context)))
         {
             return;
         }
 
         if (args.Count > 8)
         {
-            RefuseSyntax(context, args);
+            FailSyntax(context, args);
             return;
         }
 
@@ -45,10 +45,10 @@ internal static class StreamGroupCommands
         {
             stream = StreamValue.Create(context.Options);
             context.Keyspace.Set(args[2], new RedisValue(stream));
-            context.Keyspace.Modified(args[2]);
+            context.Keyspace.SignalModified(args[2]);
         }
 
-        if (stream.AddGroup(args[3], last, Possible(context, stream, entriesRead)) is null)
+        if (stream.AddGroup(args[3], last, ClampEntriesRead(context, stream, entriesRead)) is null)
         {
             context.Reply.Error("BUSYGROUP Consumer Group name already exists"u8);
             return;
@@ -68,7 +68,7 @@ internal static class StreamGroupCommands
 
         if (args.Count > 7)
         {
-            RefuseSyntax(context, args);
+            FailSyntax(context, args);
             return;
         }
 
@@ -76,14 +76,14 @@ internal static class StreamGroupCommands
         if (args[4] is not [(byte)'$'] && !StreamArguments.TryIdOrEdge(context, args[4], out last))
             return;
         group.LastDeliveredId = last;
-        group.EntriesRead = Possible(context, stream, entriesRead);
+        group.EntriesRead = ClampEntriesRead(context, stream, entriesRead);
         context.Reply.Ok();
         context.Keyspace.Notify(EventClass.Stream, "xgroup-setid"u8, args[2]);
     }
 
     private static void Destroy(CommandContext context, CommandArgs args)
     {
-        if (!context.TryWrite(args[2], out StreamValue? stream) || (stream is null && !RefuseWithoutKey(context)))
+        if (!context.TryWrite(args[2], out StreamValue? stream) || (stream is null && !FailMissingKey(context)))
             return;
         bool isRemoved = stream!.RemoveGroup(args[3]);
         context.Reply.Integer(isRemoved);
@@ -91,7 +91,7 @@ internal static class StreamGroupCommands
             return;
         context.Keyspace.Notify(EventClass.Stream, "xgroup-destroy"u8, args[2]);
         // Rerun the commands that are blocked on the group.
-        context.Databases.Blocked.KeyAppeared(context.Keyspace.Number, args[2]);
+        context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, args[2]);
     }
 
     private static void CreateConsumer(CommandContext context, CommandArgs args)
@@ -143,7 +143,7 @@ internal static class StreamGroupCommands
         group = null;
         if (!context.TryWrite(args[1], out stream))
             return false;
-        context.Keyspace.Answered(args[1], stream is not null); // Redis counts this lookup as a read
+        context.Keyspace.RecordLookup(args[1], stream is not null); // Redis counts this lookup as a read
         group = stream?.FindGroup(args[2]);
         return true;
     }
@@ -153,7 +153,7 @@ internal static class StreamGroupCommands
         out StreamGroup group)
     {
         (stream, group) = (null!, null!);
-        if (!context.TryWrite(args[2], out StreamValue? found) || (found is null && !RefuseWithoutKey(context)))
+        if (!context.TryWrite(args[2], out StreamValue? found) || (found is null && !FailMissingKey(context)))
             return false;
         (stream, group) = (found!, found!.FindGroup(args[3])!);
         if (group is not null)
@@ -184,7 +184,7 @@ internal static class StreamGroupCommands
             }
             else
             {
-                RefuseSyntax(context, args);
+                FailSyntax(context, args);
                 return false;
             }
         }
@@ -193,18 +193,18 @@ internal static class StreamGroupCommands
     }
 
     /// <summary>Caps ENTRIESREAD at the number of entries ever added. Redis before 8 accepts any value.</summary>
-    private static long Possible(CommandContext context, StreamValue stream, long entriesRead) =>
-        context.Speaks88 && entriesRead != StreamGroup.UnknownCount && (ulong)entriesRead > (ulong)stream.EntriesAdded
+    private static long ClampEntriesRead(CommandContext context, StreamValue stream, long entriesRead) =>
+        context.UsesRedis88Replies && entriesRead != StreamGroup.UnknownCount && (ulong)entriesRead > (ulong)stream.EntriesAdded
             ? stream.EntriesAdded : entriesRead;
 
-    private static bool RefuseWithoutKey(CommandContext context)
+    private static bool FailMissingKey(CommandContext context)
     {
         context.Reply.Error(
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."u8);
         return false;
     }
 
-    private static void RefuseSyntax(CommandContext context, CommandArgs args) =>
+    private static void FailSyntax(CommandContext context, CommandArgs args) =>
         context.Reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],
             "'. Try XGROUP HELP."u8);
 }

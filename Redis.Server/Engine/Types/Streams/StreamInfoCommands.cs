@@ -75,7 +75,7 @@ internal static class StreamInfoCommands
         if (args.Count == 6 && !context.TryInteger(args[5], out count))
             return;
         RespWriter reply = context.Reply;
-        bool includesNewFields = context.Speaks88;
+        bool includesNewFields = context.UsesRedis88Replies;
         reply.MapHeader((isFull ? 9 : 10) + (includesNewFields ? 6 : 0));
         reply.Number("length"u8, stream.Count);
         reply.Number("radix-tree-keys"u8, stream.NodeCount);
@@ -85,7 +85,7 @@ internal static class StreamInfoCommands
         reply.Number("entries-added"u8, stream.EntriesAdded);
         reply.Id("recorded-first-entry-id"u8, stream.FirstId);
         if (includesNewFields)
-            Producers(reply, stream.Producers ?? new StreamProducers(new MemoryTally()), context.TimeOfDay);
+            Producers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()), context.TimeOfDay);
         if (isFull)
         {
             Contents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, includesNewFields);
@@ -102,7 +102,7 @@ internal static class StreamInfoCommands
     {
         (int names, int ids) = producers.CountAt(now);
         reply.Number("idmp-duration"u8, producers.Duration);
-        reply.Number("idmp-maxsize"u8, producers.Most);
+        reply.Number("idmp-maxsize"u8, producers.MaxSize);
         reply.Number("pids-tracked"u8, names);
         reply.Number("iids-tracked"u8, ids);
         reply.Number("iids-added"u8, producers.Added);
@@ -127,7 +127,7 @@ internal static class StreamInfoCommands
             Progress(context, stream, group);
             reply.Number("pel-count"u8, group.PendingCount);
             if (includesNewFields)
-                reply.Number("nacked-count"u8, group.GivenBackCount);
+                reply.Number("nacked-count"u8, group.ReleasedCount);
             Pending(reply, group.Pending(StreamId.Min, StreamId.Max), maxCount, showsConsumer: true);
             reply.BulkString("consumers"u8);
             reply.ArrayHeader(group.Consumers.Count);

@@ -11,4 +11,4 @@ namespace Redis.Server.Engine;
 /// The position of the entry's last element, relative to the end of the master entry, which may grow.
 /// </param>
 /// <param name="Removals">The stream's count of removed nodes when the mark was made.</param>
-internal readonly record struct StreamMark(StreamId Id, StreamId Node, IdPlace Place, int Offset, long Removals);
+internal readonly record struct StreamMark(StreamId Id, StreamId Node, IdPosition Place, int Offset, long Removals);

@@ -18,12 +18,12 @@ internal struct StreamNode
     public const int FixedElements = 3;
 
     private ListPack _pack;
-    private int _edition;
+    private int _generation;
 
     public StreamNode(ListPack pack, int generation)
     {
         _pack = pack;
-        _edition = generation;
+        _generation = generation;
     }
 
     /// <summary>The listpack, for reading.</summary>
@@ -62,20 +62,20 @@ internal struct StreamNode
     }
 
     /// <summary>Copies the listpack before a change if it may be shared with a copy of the table.</summary>
-    public void Own(int generation)
+    public void EnsureUnshared(int generation)
     {
-        if (!IsOwn(generation))
-            LeaveBlock(generation);
+        if (!IsUnshared(generation))
+            Detach(generation);
     }
 
     /// <summary>Whether the listpack belongs to this copy-on-write generation and so is not shared.</summary>
-    public readonly bool IsOwn(int generation) => _edition == generation;
+    public readonly bool IsUnshared(int generation) => _generation == generation;
 
     /// <summary>Moves the listpack to an array of its own.</summary>
-    public void LeaveBlock(int generation)
+    public void Detach(int generation)
     {
         _pack = _pack.Clone();
-        _edition = generation;
+        _generation = generation;
     }
 
     /// <summary>Appends an entry whose id is given as deltas from the node's id.</summary>
@@ -104,7 +104,7 @@ internal struct StreamNode
     /// <summary>
     /// Flags the entry at a position as deleted, which moves no bytes. Call <see cref="CountDeleted"/> afterwards.
     /// </summary>
-    public void Mark(int position) => _pack.Replace(position, new PackedElement(_pack.IntegerAt(position) | Deleted));
+    public void MarkDeleted(int position) => _pack.Replace(position, new PackedElement(_pack.IntegerAt(position) | Deleted));
 
     /// <summary>Updates the master entry's counts for newly flagged entries.</summary>
     public void CountDeleted(int marked)
@@ -128,8 +128,8 @@ internal struct StreamNode
         unchecked(master.Milliseconds + (ulong)_pack.IntegerAt(position)),
         unchecked(master.Sequence + (ulong)_pack.IntegerAt(_pack.Next(position))));
 
-    /// <inheritdoc cref="ListPack.GiveBackRoom"/>
-    public int GiveBackRoom() => _pack.GiveBackRoom();
+    /// <inheritdoc cref="ListPack.ShrinkSlice"/>
+    public int ShrinkSlice() => _pack.ShrinkSlice();
 
     /// <summary>Releases the listpack's unused capacity if that is worth a copy.</summary>
     public void Trim()
@@ -139,7 +139,7 @@ internal struct StreamNode
     }
 
     /// <summary>Whether an untrusted listpack is a well-formed stream node.</summary>
-    public static bool IsWhole(ListPack pack)
+    public static bool IsValid(ListPack pack)
     {
         int at = pack.First;
         if (!TryNumber(pack, ref at, out long entries) || !TryNumber(pack, ref at, out long deleted)
@@ -199,7 +199,7 @@ internal struct StreamNode
         for (int i = 0; i < pairs.Count; i += 2)
         {
             position = _pack.Next(position);
-            if (!_pack[position].StandsFor(pairs[i]))
+            if (!_pack[position].EqualsText(pairs[i]))
                 return false;
         }
 

@@ -7,7 +7,7 @@ internal static class StreamPendingCommands
 {
     // XAUTOCLAIM examines at most this many entries per requested claim, because entries that are not idle cost time
     // too.
-    private const int LooksAClaim = 10;
+    private const int AttemptsPerClaim = 10;
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -121,10 +121,10 @@ internal static class StreamPendingCommands
         if (claim.LastId > group.LastDeliveredId)
         {
             group.LastDeliveredId = claim.LastId;
-            context.Effects?.HasRead(args[1], group);
+            context.Effects?.OnGroupAdvanced(args[1], group);
         }
 
-        StreamConsumer consumer = StreamDelivery.Consumer(context, args[1], group, args[3]);
+        StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, args[1], group, args[3]);
         int place = context.Reply.BeginDeferred();
         int count = 0;
         for (int i = 5; i < idsEnd; i++)
@@ -134,26 +134,26 @@ internal static class StreamPendingCommands
             if (!entry.MoveNext())
             {
                 group.Acknowledge(id); // the entry was deleted, so drop it from the pending list
-                context.Effects?.Dropped(args[1], group, id);
+                context.Effects?.OnPendingEntryDropped(args[1], group, id);
                 continue;
             }
 
-            if (!claim.TryTake(context, group, consumer, id))
+            if (!claim.TryClaim(context, group, consumer, id))
                 continue;
-            context.Effects?.Delivered(args[1], group, id);
+            context.Effects?.OnDelivered(args[1], group, id);
             claim.Reply(context.Reply, ref entry);
             count++;
         }
 
         context.Reply.EndDeferred(place, '*', count);
         if (count > 0 && claim.IsBackdated(context.Now))
-            context.Databases.Blocked.EntryAged(context.Keyspace.Number, args[1]);
+            context.Databases.Blocked.OnEntryClaimable(context.Keyspace.Number, args[1]);
     }
 
     private static void XAutoClaim(CommandContext context, CommandArgs args)
     {
         context.Keyspace.Find(args[1]); // like Redis, look up the key first, which may publish keymiss
-        if (!StreamClaim.TryParseScan(context, args, out StreamClaim claim, out StreamId start, out long maxCount)
+        if (!StreamClaim.TryParseAutoClaim(context, args, out StreamClaim claim, out StreamId start, out long maxCount)
             || !context.TryWrite(args[1], out StreamValue? stream))
         {
             return;
@@ -165,25 +165,25 @@ internal static class StreamPendingCommands
             return;
         }
 
-        StreamConsumer consumer = StreamDelivery.Consumer(context, args[1], group, args[3]);
+        StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, args[1], group, args[3]);
         List<StreamId> claimed = [];
         List<StreamId> deleted = [];
         StreamGroup.PendingCursor at = group.Pending(start, StreamId.Max);
-        for (long attempts = maxCount * LooksAClaim; attempts > 0 && claimed.Count + deleted.Count < maxCount
+        for (long attempts = maxCount * AttemptsPerClaim; attempts > 0 && claimed.Count + deleted.Count < maxCount
             && at.MoveNext(); attempts--)
         {
             StreamId id = at.Current.Id;
             if (stream!.Contains(id))
             {
-                if (!claim.TryTake(context, group, consumer, id))
+                if (!claim.TryClaim(context, group, consumer, id))
                     continue;
                 claimed.Add(id);
-                context.Effects?.Delivered(args[1], group, id);
+                context.Effects?.OnDelivered(args[1], group, id);
                 continue;
             }
 
             group.Acknowledge(id);
-            context.Effects?.Dropped(args[1], group, id);
+            context.Effects?.OnPendingEntryDropped(args[1], group, id);
             deleted.Add(id);
             at = group.Pending(id, StreamId.Max);
         }

@@ -2,44 +2,44 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The idempotency ids of recently added entries, which deduplicate XADD with IDMP. An id is kept for
-/// <see cref="Duration"/> from its entry's timestamp, and at most <see cref="Most"/> per producer.
+/// <see cref="Duration"/> from its entry's timestamp, and at most <see cref="MaxSize"/> per producer.
 /// </summary>
 internal sealed class StreamProducers
 {
-    public const long LongestDuration = 86_400;
-    public const long HighestMost = 10_000;
+    public const long MaxDuration = 86_400;
+    public const long MaxSizeLimit = 10_000;
     public const long DefaultDuration = 100;
-    public const long DefaultMost = 100;
+    public const long DefaultMaxSize = 100;
 
     // The estimated overhead per id: table entries, a queue slot and object headers.
-    private const int BytesAnEntry = 120;
+    private const int BytesPerEntry = 120;
 
-    private readonly MemoryTally _tally;
-    private readonly IdTable<Sent> _sent;
+    private readonly MemoryCounter _tally;
+    private readonly IdTable<IdempotencyRecord> _records;
 
     // An index by producer, built lazily so that a snapshot's copy does not need one.
     private Dict<Producer>? _producers;
     private long _bytes;
 
-    public StreamProducers(MemoryTally tally)
+    public StreamProducers(MemoryCounter tally)
     {
         _tally = tally;
-        _sent = new IdTable<Sent>(tally);
+        _records = new IdTable<IdempotencyRecord>(tally);
     }
 
-    private StreamProducers(StreamProducers other, MemoryTally tally)
+    private StreamProducers(StreamProducers other, MemoryCounter tally)
     {
         _tally = tally;
-        _sent = other._sent.Share(tally);
-        (Duration, Most, Added, Duplicates) = (other.Duration, other.Most, other.Added, other.Duplicates);
-        Weigh(other._bytes);
+        _records = other._records.Share(tally);
+        (Duration, MaxSize, Added, Duplicates) = (other.Duration, other.MaxSize, other.Added, other.Duplicates);
+        AddMemory(other._bytes);
     }
 
     /// <summary>How long an id is kept, in seconds.</summary>
     public long Duration { get; private set; } = DefaultDuration;
 
     /// <summary>The most ids kept per producer.</summary>
-    public long Most { get; private set; } = DefaultMost;
+    public long MaxSize { get; private set; } = DefaultMaxSize;
 
     /// <summary>The number of entries added with an idempotency id.</summary>
     public long Added { get; set; }
@@ -48,31 +48,31 @@ internal sealed class StreamProducers
     public long Duplicates { get; set; }
 
     /// <summary>Whether the settings and counters have their defaults and no id is stored.</summary>
-    public bool IsIdle => (Duration, Most, Added, Duplicates) == (DefaultDuration, DefaultMost, 0, 0) && _sent.Count == 0;
+    public bool IsDefault => (Duration, MaxSize, Added, Duplicates) == (DefaultDuration, DefaultMaxSize, 0, 0) && _records.Count == 0;
 
     /// <summary>All stored ids by entry id, possibly including expired ones.</summary>
-    public IdTable<Sent> All => _sent;
+    public IdTable<IdempotencyRecord> All => _records;
 
     private Dict<Producer> Producers => _producers ??= Index();
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public StreamProducers Share(MemoryTally tally) => new(this, tally);
+    public StreamProducers Share(MemoryCounter tally) => new(this, tally);
 
     /// <summary>Sets the limits. As in Redis, changing them discards all ids.</summary>
     public void Configure(long duration, long maxSize)
     {
-        if (duration == Duration && maxSize == Most)
+        if (duration == Duration && maxSize == MaxSize)
             return;
-        (Duration, Most) = (duration, maxSize);
-        while (_sent.Count > 0)
-            Forget(_sent.First);
+        (Duration, MaxSize) = (duration, maxSize);
+        while (_records.Count > 0)
+            Evict(_records.First);
     }
 
     /// <summary>Finds the entry that a producer added with an id, after discarding expired ids.</summary>
     public bool TryFind(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, long now, out StreamId entry)
     {
-        while (_sent.Count > 0 && IsOver(_sent.IdAt(_sent.First), now))
-            Forget(_sent.First);
+        while (_records.Count > 0 && IsExpired(_records.IdAt(_records.First), now))
+            Evict(_records.First);
         entry = default;
         int index = Producers.IndexOf(producer);
         int place = index < 0 ? -1 : Producers.ValueAt(index).Entries.IndexOf(id);
@@ -85,15 +85,15 @@ internal sealed class StreamProducers
     public void Add(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
     {
         int index = Producers.IndexOf(producer);
-        while (index >= 0 && Producers.ValueAt(index).Order.Count >= Most)
+        while (index >= 0 && Producers.ValueAt(index).Order.Count >= MaxSize)
         {
-            _sent.TryFind(Producers.ValueAt(index).Order.Peek(), out IdPlace oldest);
-            Forget(oldest);
+            _records.TryFind(Producers.ValueAt(index).Order.Peek(), out IdPosition oldest);
+            Evict(oldest);
             index = Producers.IndexOf(producer);
         }
 
         byte[] name = index < 0 ? producer.ToArray() : Producers.KeyArrayAt(index);
-        TryLoad(entry, new Sent(name, id.ToArray()));
+        TryLoad(entry, new IdempotencyRecord(name, id.ToArray()));
         Added++;
     }
 
@@ -102,38 +102,38 @@ internal sealed class StreamProducers
     {
         Dict<bool> names = new();
         int ids = 0;
-        for (IdPlace at = _sent.Last; !_sent.IsNone(at) && !IsOver(_sent.IdAt(at), now); at = _sent.Previous(at), ids++)
-            names.GetOrAdd(_sent.ValueAt(at).Producer, out _) = true;
+        for (IdPosition at = _records.Last; !_records.IsNone(at) && !IsExpired(_records.IdAt(at), now); at = _records.Previous(at), ids++)
+            names.GetOrAdd(_records.ValueAt(at).Producer, out _) = true;
         return (names.Count, ids);
     }
 
     /// <summary>Returns the positions of each producer's ids, oldest first.</summary>
-    public List<(byte[] Name, List<IdPlace> Places)> ByName()
+    public List<(byte[] Name, List<IdPosition> Places)> ByName()
     {
-        Dict<List<IdPlace>> byName = new();
-        for (IdPlace at = _sent.First; !_sent.IsNone(at); at = _sent.Next(at))
-            (byName.GetOrAdd(_sent.ValueAt(at).Producer, out _) ??= []).Add(at);
+        Dict<List<IdPosition>> byName = new();
+        for (IdPosition at = _records.First; !_records.IsNone(at); at = _records.Next(at))
+            (byName.GetOrAdd(_records.ValueAt(at).Producer, out _) ??= []).Add(at);
         return [.. Enumerable.Range(0, byName.Count).Select(i => (byName.KeyArrayAt(i), byName.ValueAt(i)))];
     }
 
     /// <summary>Loads the settings and counters from a file.</summary>
     public void Load(long duration, long maxSize, long added, long duplicates) =>
-        (Duration, Most, Added, Duplicates) = (duration, maxSize, added, duplicates);
+        (Duration, MaxSize, Added, Duplicates) = (duration, maxSize, added, duplicates);
 
     /// <summary>Stores an id without counting it. Returns false if the entry already has one.</summary>
-    public bool TryLoad(StreamId entry, in Sent sent)
+    public bool TryLoad(StreamId entry, in IdempotencyRecord sent)
     {
-        if (!_sent.TryAdd(entry, sent))
+        if (!_records.TryAdd(entry, sent))
             return false;
-        Weigh(CostOf(sent));
+        AddMemory(CostOf(sent));
         if (_producers is not null)
             Index(_producers, entry, sent);
         return true;
     }
 
-    private static long CostOf(in Sent sent) => BytesAnEntry + HeapSize.Array(sent.Id.Length);
+    private static long CostOf(in IdempotencyRecord sent) => BytesPerEntry + HeapSize.Array(sent.Id.Length);
 
-    private static void Index(Dict<Producer> producers, StreamId entry, in Sent sent)
+    private static void Index(Dict<Producer> producers, StreamId entry, in IdempotencyRecord sent)
     {
         ref Producer producer = ref producers.GetOrAdd(sent.Producer, out bool existed);
         if (!existed)
@@ -145,30 +145,30 @@ internal sealed class StreamProducers
     private Dict<Producer> Index()
     {
         Dict<Producer> producers = new();
-        for (IdPlace at = _sent.First; !_sent.IsNone(at); at = _sent.Next(at))
-            Index(producers, _sent.IdAt(at), _sent.ValueAt(at));
+        for (IdPosition at = _records.First; !_records.IsNone(at); at = _records.Next(at))
+            Index(producers, _records.IdAt(at), _records.ValueAt(at));
         return producers;
     }
 
-    private bool IsOver(StreamId entry, long now) =>
+    private bool IsExpired(StreamId entry, long now) =>
         now > 0 && entry.Milliseconds < (ulong)now && (ulong)now - entry.Milliseconds >= (ulong)(Duration * 1000);
 
     /// <summary>Discards an id, which must be its producer's oldest.</summary>
-    private void Forget(IdPlace place)
+    private void Evict(IdPosition place)
     {
-        Sent sent = _sent.ValueAt(place);
+        IdempotencyRecord sent = _records.ValueAt(place);
         ref Producer producer = ref Producers.Find(sent.Producer);
         producer.Order.Dequeue();
         int index = producer.Entries.IndexOf(sent.Id);
-        if (index >= 0 && producer.Entries.ValueAt(index) == _sent.IdAt(place))
+        if (index >= 0 && producer.Entries.ValueAt(index) == _records.IdAt(place))
             producer.Entries.RemoveAt(index);
         if (producer.Order.Count == 0)
             Producers.Remove(sent.Producer);
-        _sent.RemoveAt(place);
-        Weigh(-CostOf(sent));
+        _records.RemoveAt(place);
+        AddMemory(-CostOf(sent));
     }
 
-    private void Weigh(long bytes)
+    private void AddMemory(long bytes)
     {
         _bytes += bytes;
         _tally.Bytes += bytes;
@@ -177,7 +177,7 @@ internal sealed class StreamProducers
     /// <summary>The producer and idempotency id of an entry.</summary>
     /// <param name="Producer">The producer's name.</param>
     /// <param name="Id">The idempotency id.</param>
-    internal readonly record struct Sent(byte[] Producer, byte[] Id);
+    internal readonly record struct IdempotencyRecord(byte[] Producer, byte[] Id);
 
     private readonly record struct Producer(Dict<StreamId> Entries, Queue<StreamId> Order);
 }

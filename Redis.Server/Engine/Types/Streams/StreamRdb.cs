@@ -16,7 +16,7 @@ internal static class StreamRdb
     public static IEnumerable<bool> Write(StreamValue stream, RdbType type, RdbOutput output)
     {
         output.Length((ulong)stream.NodeCount);
-        for (IdPlace at = stream.Nodes.First; !stream.Nodes.IsNone(at); at = stream.Nodes.Next(at))
+        for (IdPosition at = stream.Nodes.First; !stream.Nodes.IsNone(at); at = stream.Nodes.Next(at))
         {
             WriteNode(stream.Nodes, at, output);
             yield return true;
@@ -42,12 +42,12 @@ internal static class StreamRdb
                 yield return true;
             }
 
-            List<StreamId> released = group.GivenBack();
+            List<StreamId> released = group.GetReleased();
             bool hasPlace = type >= RdbType.StreamListPacks5;
-            bool isAdded = !hasPlace && StreamSupplement.NeedsOwner(group);
+            bool isAdded = !hasPlace && StreamSupplement.NeedsPlaceholderConsumer(group);
             output.Length((ulong)(group.Consumers.Count + (isAdded ? 1 : 0)));
             if (isAdded)
-                WriteOwner(released, output);
+                WritePlaceholderConsumer(released, output);
             foreach (StreamConsumer consumer in group.Consumers)
             {
                 output.String(consumer.Name);
@@ -75,7 +75,7 @@ internal static class StreamRdb
         }
 
         if (type >= RdbType.StreamListPacks4)
-            WriteProducers(stream.Producers ?? new StreamProducers(new MemoryTally()), output);
+            WriteProducers(stream.Producers ?? new StreamProducers(new MemoryCounter()), output);
     }
 
     /// <summary>
@@ -85,14 +85,14 @@ internal static class StreamRdb
     public static void WriteProducers(StreamProducers producers, RdbOutput output)
     {
         output.Length((ulong)producers.Duration);
-        output.Length((ulong)producers.Most);
-        List<(byte[] Name, List<IdPlace> Places)> byName = producers.ByName();
+        output.Length((ulong)producers.MaxSize);
+        List<(byte[] Name, List<IdPosition> Places)> byName = producers.ByName();
         output.Length((ulong)byName.Count);
-        foreach ((byte[] name, List<IdPlace> places) in byName)
+        foreach ((byte[] name, List<IdPosition> places) in byName)
         {
             output.String(name);
             output.Length((ulong)places.Count);
-            foreach (IdPlace place in places)
+            foreach (IdPosition place in places)
             {
                 output.String(producers.All.ValueAt(place).Id);
                 WriteLengths(output, producers.All.IdAt(place));
@@ -106,15 +106,15 @@ internal static class StreamRdb
     /// <summary>Reads what <see cref="WriteProducers"/> wrote.</summary>
     public static void ReadProducers(RdbInput input, StreamProducers producers)
     {
-        long duration = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.LongestDuration);
-        long maxSize = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.HighestMost);
+        long duration = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.MaxDuration);
+        long maxSize = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.MaxSizeLimit);
         for (ulong left = input.ReadLength(); left > 0; left--)
         {
             byte[] name = input.ReadString();
             for (ulong ids = input.ReadLength(); ids > 0; ids--)
             {
                 byte[] id = input.ReadString();
-                producers.TryLoad(ReadLengths(input), new StreamProducers.Sent(name, id));
+                producers.TryLoad(ReadLengths(input), new StreamProducers.IdempotencyRecord(name, id));
             }
         }
 
@@ -132,7 +132,7 @@ internal static class StreamRdb
             ReadNode(input, stream);
         _ = input.ReadLength(); // the entry count, already known from the nodes
         stream.LastId = ReadLengths(input);
-        stream.FindFirst();
+        stream.UpdateFirstId();
         stream.EntriesAdded = stream.Count;
         if (type != RdbType.StreamListPacks)
         {
@@ -145,9 +145,9 @@ internal static class StreamRdb
             ReadGroup(input, type, stream);
         if (type >= RdbType.StreamListPacks4)
         {
-            ReadProducers(input, groupVersion < GroupVersion.Redis88 ? new StreamProducers(new MemoryTally())
-                : stream.MakeProducers());
-            stream.DropIdleProducers();
+            ReadProducers(input, groupVersion < GroupVersion.Redis88 ? new StreamProducers(new MemoryCounter())
+                : stream.GetOrCreateProducers());
+            stream.DropDefaultProducers();
         }
 
         return stream;
@@ -157,7 +157,7 @@ internal static class StreamRdb
     /// Writes a nameless placeholder consumer for released entries, since Redis 7.0 requires every pending entry to
     /// have an owner.
     /// </summary>
-    private static void WriteOwner(List<StreamId> released, RdbOutput output)
+    private static void WritePlaceholderConsumer(List<StreamId> released, RdbOutput output)
     {
         output.String(default);
         output.Int64LittleEndian(0);
@@ -171,7 +171,7 @@ internal static class StreamRdb
             WriteRaw(output, id);
     }
 
-    private static void WriteNode(IdTable<StreamNode> nodes, IdPlace at, RdbOutput output)
+    private static void WriteNode(IdTable<StreamNode> nodes, IdPosition at, RdbOutput output)
     {
         Span<byte> id = stackalloc byte[IdLength];
         Encode(nodes.IdAt(at), id);
@@ -183,11 +183,11 @@ internal static class StreamRdb
     {
         byte[] id = input.ReadString();
         if (id.Length != IdLength)
-            throw input.Damaged("The id of a stream's node has another length than 16");
-        if (!ListPack.TryLoad(input.ReadString(), out ListPack pack) || !StreamNode.IsWhole(pack))
-            throw input.Damaged("A node of a stream is damaged");
+            throw input.CorruptionError("The id of a stream's node has another length than 16");
+        if (!ListPack.TryLoad(input.ReadString(), out ListPack pack) || !StreamNode.IsValid(pack))
+            throw input.CorruptionError("A node of a stream is damaged");
         if (!stream.TryLoadNode(Decode(id), pack))
-            throw input.Damaged("A stream has a node twice");
+            throw input.CorruptionError("A stream has a node twice");
     }
 
     private static void ReadGroup(RdbInput input, RdbType type, StreamValue stream)
@@ -195,13 +195,13 @@ internal static class StreamRdb
         byte[] name = input.ReadString();
         StreamId last = ReadLengths(input);
         long read = type == RdbType.StreamListPacks ? stream.EntriesReadAt(last) : unchecked((long)input.ReadLength());
-        StreamGroup group = stream.AddGroup(name, last, read) ?? throw input.Damaged("A stream has a group twice");
+        StreamGroup group = stream.AddGroup(name, last, read) ?? throw input.CorruptionError("A stream has a group twice");
         for (ulong left = input.ReadLength(); left > 0; left--)
         {
             StreamId id = ReadRaw(input);
             long time = input.ReadInt64LittleEndian();
             if (!group.TryLoadPending(id, time, unchecked((long)input.ReadLength())))
-                throw input.Damaged("A group has a pending entry twice");
+                throw input.CorruptionError("A group has a pending entry twice");
         }
 
         int owned = 0;
@@ -209,25 +209,25 @@ internal static class StreamRdb
             owned += ReadConsumer(input, type, group);
         for (ulong left = type >= RdbType.StreamListPacks5 ? input.ReadLength() : 0; left > 0; left--, owned++)
         {
-            if (!group.TryLoadGivenBack(ReadRaw(input)))
-                throw input.Damaged("An entry that was given back is not pending, or a consumer has it");
+            if (!group.TryLoadReleased(ReadRaw(input)))
+                throw input.CorruptionError("An entry that was given back is not pending, or a consumer has it");
         }
 
         if (owned != group.PendingCount)
-            throw input.Damaged("A pending entry of a group is no consumer's");
+            throw input.CorruptionError("A pending entry of a group is no consumer's");
     }
 
     private static int ReadConsumer(RdbInput input, RdbType type, StreamGroup group)
     {
         byte[] name = input.ReadString();
         long seen = input.ReadInt64LittleEndian();
-        StreamConsumer consumer = group.AddConsumer(name, seen) ?? throw input.Damaged("A group has a consumer twice");
+        StreamConsumer consumer = group.AddConsumer(name, seen) ?? throw input.CorruptionError("A group has a consumer twice");
         consumer.ActiveTime = type >= RdbType.StreamListPacks3 ? input.ReadInt64LittleEndian() : seen;
         for (ulong left = input.ReadLength(); left > 0; left--)
         {
             if (!group.TryLoadOwner(ReadRaw(input), consumer))
             {
-                throw input.Damaged(
+                throw input.CorruptionError(
                     "A consumer has a pending entry that its group does not have, or another consumer has");
             }
         }

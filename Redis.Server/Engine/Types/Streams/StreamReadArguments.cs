@@ -16,23 +16,23 @@ internal readonly struct StreamReadArguments
     public int Group { get; private init; }
 
     /// <summary>COUNT: the maximum number of entries per stream.</summary>
-    public long Most { get; private init; }
+    public long MaxCount { get; private init; }
 
     /// <summary>BLOCK: whether the command blocks if there are no entries.</summary>
-    public bool Waits { get; private init; }
+    public bool Blocks { get; private init; }
 
     /// <summary>The cluster time at which blocking times out.</summary>
     public long Deadline { get; private init; }
 
     /// <summary>NOACK: whether delivered entries need no acknowledgement.</summary>
-    public bool IsAcknowledged { get; private init; }
+    public bool IsNoAck { get; private init; }
 
     /// <summary>
-    /// CLAIM: also claims pending entries that have been idle for <see cref="LeastIdle"/> milliseconds.
+    /// CLAIM: also claims pending entries that have been idle for <see cref="MinIdle"/> milliseconds.
     /// </summary>
     public bool Claims { get; private init; }
 
-    public long LeastIdle { get; private init; }
+    public long MinIdle { get; private init; }
 
     /// <summary>Parses the arguments. Returns false after replying with an error.</summary>
     public static bool TryParse(CommandContext context, CommandArgs args, bool isGroup, out StreamReadArguments read)
@@ -59,20 +59,20 @@ internal readonly struct StreamReadArguments
             else if (left > 0 && args.Is(i, "streams"u8))
             {
                 if (isGroup && group == 0 && left % 2 == 0)
-                    return Refuse(context, "ERR Missing GROUP option for XREADGROUP"u8);
+                    return Fail(context, "ERR Missing GROUP option for XREADGROUP"u8);
                 read = new StreamReadArguments
                 {
                     FirstKey = i + 1,
                     KeyCount = left / 2,
                     Group = group,
-                    Most = count > 0 ? count : long.MaxValue,
-                    Waits = waits,
+                    MaxCount = count > 0 ? count : long.MaxValue,
+                    Blocks = waits,
                     Deadline = deadline,
-                    IsAcknowledged = isAcknowledged,
+                    IsNoAck = isAcknowledged,
                     Claims = claims,
-                    LeastIdle = leastIdle,
+                    MinIdle = leastIdle,
                 };
-                return left % 2 == 0 || Refuse(context, isGroup
+                return left % 2 == 0 || Fail(context, isGroup
                     ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."u8
                     : "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified."u8);
             }
@@ -80,7 +80,7 @@ internal readonly struct StreamReadArguments
             {
                 if (!isGroup)
                 {
-                    return Refuse(context,
+                    return Fail(context,
                         "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead."u8);
                 }
 
@@ -91,7 +91,7 @@ internal readonly struct StreamReadArguments
             {
                 if (!isGroup)
                 {
-                    return Refuse(context,
+                    return Fail(context,
                         "ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead."u8);
                 }
 
@@ -103,13 +103,13 @@ internal readonly struct StreamReadArguments
                 }
 
                 if (leastIdle < 0)
-                    return Refuse(context, "ERR min-idle-time must be a positive integer"u8);
+                    return Fail(context, "ERR min-idle-time must be a positive integer"u8);
             }
             else if (args.Is(i, "noack"u8))
             {
                 if (!isGroup)
                 {
-                    return Refuse(context,
+                    return Fail(context,
                         "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead."u8);
                 }
 
@@ -121,13 +121,13 @@ internal readonly struct StreamReadArguments
             }
         }
 
-        return Refuse(context, Errors.Syntax);
+        return Fail(context, Errors.Syntax);
     }
 
     /// <summary>Extracts the stream keys, allowing for a group or consumer that is named STREAMS.</summary>
     public static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
-        int first = PlaceOf(args, "streams"u8) + 1;
+        int first = IndexOfOption(args, "streams"u8) + 1;
         int count = first > 1 ? (args.Count - first) / 2 : 0;
         for (int i = 0; i < count; i++)
             keys.Add(new KeyPosition(first + i, KeyFlags.ReadOnly | KeyFlags.Access));
@@ -135,17 +135,17 @@ internal readonly struct StreamReadArguments
     }
 
     /// <summary>Whether the command is called with BLOCK.</summary>
-    public static bool HasBlock(CommandArgs args) => PlaceOf(args, "block"u8) > 0;
+    public static bool HasBlock(CommandArgs args) => IndexOfOption(args, "block"u8) > 0;
 
     /// <summary>Whether the command reads only a few entries of one stream, and so takes microseconds.</summary>
-    public static bool AsksForFew(CommandArgs args) =>
-        PlaceOf(args, "count"u8) is > 0 and int place && Numbers.TryParseInteger(args[place + 1], out long count)
+    public static bool IsSmallRead(CommandArgs args) =>
+        IndexOfOption(args, "count"u8) is > 0 and int place && Numbers.TryParseInteger(args[place + 1], out long count)
             && count is > 0 and <= FewEntries && args.Is(args.Count - 3, "streams"u8);
 
     /// <summary>
     /// Rewrites the command with each $ resolved to an id, so that a rerun returns the entries added since it blocked.
     /// </summary>
-    public byte[] FrameToWait(CommandArgs args, ReadOnlySpan<StreamId> after)
+    public byte[] BuildBlockingFrame(CommandArgs args, ReadOnlySpan<StreamId> after)
     {
         List<byte[]> words = [];
         for (int i = 0; i < args.Count; i++)
@@ -159,7 +159,7 @@ internal readonly struct StreamReadArguments
     }
 
     /// <summary>Returns the index of an option that has a value, or 0 if it is absent.</summary>
-    private static int PlaceOf(CommandArgs args, ReadOnlySpan<byte> option)
+    private static int IndexOfOption(CommandArgs args, ReadOnlySpan<byte> option)
     {
         int step;
         for (int i = 1; i + 1 < args.Count; i += step)
@@ -174,7 +174,7 @@ internal readonly struct StreamReadArguments
         return 0;
     }
 
-    private static bool Refuse(CommandContext context, ReadOnlySpan<byte> error)
+    private static bool Fail(CommandContext context, ReadOnlySpan<byte> error)
     {
         context.Reply.Error(error);
         return false;

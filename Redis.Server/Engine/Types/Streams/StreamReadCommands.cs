@@ -7,17 +7,17 @@ internal static class StreamReadCommands
     [
         new("xread", -4, CommandFlags.ReadOnly | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.Stream,
             XRead,
-            Keys.BehindRange("STREAMS", 1, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
+            Keys.RangeAfterKeyword("STREAMS", 1, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
-            QuickIf = StreamReadArguments.AsksForFew, ParsesKeys = StreamReadArguments.ParseKeys,
+            QuickIf = StreamReadArguments.IsSmallRead, ParsesKeys = StreamReadArguments.ParseKeys,
         },
         new("xreadgroup", -7, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
             AclCategories.Stream, XReadGroup,
-            Keys.BehindRange("STREAMS", 4, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
+            Keys.RangeAfterKeyword("STREAMS", 4, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
-            QuickIf = StreamReadArguments.AsksForFew, ParsesKeys = StreamReadArguments.ParseKeys,
+            QuickIf = StreamReadArguments.IsSmallRead, ParsesKeys = StreamReadArguments.ParseKeys,
         },
     ];
 
@@ -29,7 +29,7 @@ internal static class StreamReadCommands
         for (int i = 0; i < read.KeyCount; i++)
         {
             if (!context.TryRead(args[read.FirstKey + i], out StreamValue? stream)
-                || !TryBehind(context, args[read.FirstId + i], stream, out after[i]))
+                || !TryResolveStartId(context, args[read.FirstId + i], stream, out after[i]))
             {
                 return;
             }
@@ -48,7 +48,7 @@ internal static class StreamReadCommands
             if (!at.MoveNext())
                 continue;
             BeginKey(reply, args[read.FirstKey + i]);
-            reply.EntriesFrom(ref at, read.Most);
+            reply.EntriesFrom(ref at, read.MaxCount);
             count++;
         }
 
@@ -59,7 +59,7 @@ internal static class StreamReadCommands
     }
 
     /// <summary>Resolves the id after which XREAD starts. Returns false after replying with an error.</summary>
-    private static bool TryBehind(CommandContext context, ReadOnlySpan<byte> text, StreamValue? stream,
+    private static bool TryResolveStartId(CommandContext context, ReadOnlySpan<byte> text, StreamValue? stream,
         out StreamId after)
     {
         after = stream?.LastId ?? StreamId.Min;
@@ -97,7 +97,7 @@ internal static class StreamReadCommands
             ReadOnlySpan<byte> key = args[read.FirstKey + i];
             if (!context.TryWrite(key, out stream))
                 return;
-            context.Keyspace.Answered(key, isFound: stream is not null);
+            context.Keyspace.RecordLookup(key, isFound: stream is not null);
             group = stream?.FindGroup(args[read.Group]);
             if (group is null)
             {
@@ -121,9 +121,9 @@ internal static class StreamReadCommands
             }
 
             TryHistory(context, args[read.FirstId + i], out StreamId after, out bool isHistory);
-            StreamConsumer consumer = StreamDelivery.Consumer(context, key, group!, args[read.Group + 1]);
+            StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, key, group!, args[read.Group + 1]);
             if (isHistory)
-                StreamDelivery.Repeat(context, key, stream!, group!, consumer, after, read.Most);
+                StreamDelivery.ReplyHistory(context, key, stream!, group!, consumer, after, read.MaxCount);
             else if (!StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, read))
                 continue;
             count++;
@@ -164,16 +164,16 @@ internal static class StreamReadCommands
         reply.BulkString(key);
     }
 
-    private static void EndKeys(RespWriter reply, int place, int count) =>
-        reply.EndDeferred(place, reply.Version == 3 ? '%' : '*', count);
+    private static void EndKeys(RespWriter reply, int offset, int count) =>
+        reply.EndDeferred(offset, reply.Version == 3 ? '%' : '*', count);
 
     /// <summary>Blocks the command with its ids resolved, or replies with null if it must not block.</summary>
     private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
         ReadOnlySpan<StreamId> after)
     {
-        if (!read.Waits
+        if (!read.Blocks
             || !context.Waiting.TryWait(args, read.FirstKey, read.KeyCount, RedisType.Stream, read.Deadline,
-                frame: read.FrameToWait(args, after)))
+                frame: read.BuildBlockingFrame(args, after)))
         {
             context.Reply.NullArray();
         }

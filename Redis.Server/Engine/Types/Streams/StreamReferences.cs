@@ -37,9 +37,9 @@ internal static class StreamDeletion
         foreach (StreamId id in removed)
         {
             if (rule.References == StreamReferences.Delete)
-                Forget(context, key, stream, id);
+                RemovePendingReferences(context, key, stream, id);
             else
-                context.Effects?.Removed(id);
+                context.Effects?.OnStreamEntryDeleted(id);
         }
 
         return count;
@@ -53,19 +53,19 @@ internal static class StreamDeletion
         if (references == StreamReferences.Acknowledged && !stream.IsAcknowledged(id))
             return false;
         if (references == StreamReferences.Delete)
-            Forget(context, key, stream, id);
+            RemovePendingReferences(context, key, stream, id);
         isDeleted = stream.Delete(id);
         if (isDeleted)
-            context.Effects?.Removed(id);
+            context.Effects?.OnStreamEntryDeleted(id);
         return true;
     }
 
-    private static void Forget(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamId id)
+    private static void RemovePendingReferences(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamId id)
     {
         foreach (StreamGroup group in stream.Groups)
         {
             if (group.Acknowledge(id))
-                context.Effects?.Dropped(key, group, id);
+                context.Effects?.OnPendingEntryDropped(key, group, id);
         }
     }
 }

@@ -44,14 +44,14 @@ internal static class StreamReleaseCommand
             bool isPending = group.TryFindPending(id, out PendingEntry pending);
             if (!isPending && !(options.AddsPending && stream!.Contains(id)))
                 continue;
-            context.Effects?.GivenBack(args[1], group, id, pending.ConsumerName, options.CountAfter(pending));
-            group.GiveBack(id, options.CountAfter(pending));
+            context.Effects?.OnReleased(args[1], group, id, pending.ConsumerName, options.CountAfter(pending));
+            group.ReleaseEntry(id, options.CountAfter(pending));
             released++;
         }
 
         context.Reply.Integer(released);
         if (released > 0)
-            context.Databases.Blocked.EntryAged(context.Keyspace.Number, args[1]);
+            context.Databases.Blocked.OnEntryClaimable(context.Keyspace.Number, args[1]);
     }
 
     private static bool TryParse(CommandContext context, CommandArgs args, out Options options)

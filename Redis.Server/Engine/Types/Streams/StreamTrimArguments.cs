@@ -15,7 +15,7 @@ internal struct StreamTrimArguments
     private bool _hasReferences;
 
     /// <summary>Whether there is MAXLEN or MINID.</summary>
-    public bool IsGiven { get; private set; }
+    public bool IsSpecified { get; private set; }
 
     /// <summary>
     /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
@@ -46,10 +46,10 @@ internal struct StreamTrimArguments
     /// <summary>
     /// Validates the options and combines them into a rule. Returns false after replying with an error.
     /// </summary>
-    public readonly bool TryFinish(CommandContext context, out StreamTrim rule, bool isNeeded = false)
+    public readonly bool TryFinish(CommandContext context, out StreamTrim rule, bool isRequired = false)
     {
         rule = default;
-        if (!IsGiven && (isNeeded || _limit > 0))
+        if (!IsSpecified && (isRequired || _limit > 0))
         {
             context.Reply.Error(_limit > 0
                 ? "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"u8
@@ -79,7 +79,7 @@ internal struct StreamTrimArguments
 
     private bool TryReadRule(CommandContext context, CommandArgs args, ref int index, bool isLength)
     {
-        if (IsGiven)
+        if (IsSpecified)
         {
             context.Reply.Error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible"u8);
             return false;
@@ -88,7 +88,7 @@ internal struct StreamTrimArguments
         index++;
         if (index + 1 < args.Count && args[index] is [(byte)'~'] or [(byte)'='])
             _isApproximate = args[index++] is [(byte)'~'];
-        IsGiven = true;
+        IsSpecified = true;
         _isById = !isLength;
         if (!isLength)
             return StreamArguments.TryId(context, args[index++], out _minId);

@@ -11,9 +11,9 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The maximum total size of an entry's fields and values.</summary>
     public const long MaxEntryBytes = 1 << 30;
 
-    private const int OwnBytes = 200;
+    private const int OverheadBytes = 200;
 
-    private readonly MemoryTally _tally = new();
+    private readonly MemoryCounter _tally = new();
     private readonly IdTable<StreamNode> _nodes;
     private readonly NodeBlocks _blocks;
     private readonly NameTable<StreamGroup> _groups;
@@ -43,13 +43,13 @@ internal sealed class StreamValue : RedisObject
 
     public override RedisType Type => RedisType.Stream;
 
-    public override ValueForms Forms => StreamForms.Instance;
+    public override ValueSerializer Serializer => StreamSerializer.Instance;
 
     public override string Encoding => "stream";
 
     public override int Count => _count;
 
-    public override long MemoryBytes => OwnBytes + _nodeBytes + _tally.Bytes;
+    public override long MemoryBytes => OverheadBytes + _nodeBytes + _tally.Bytes;
 
     /// <summary>The id of the first entry; 0-0 when there is none.</summary>
     public StreamId FirstId { get; private set; }
@@ -83,9 +83,9 @@ internal sealed class StreamValue : RedisObject
     {
         if (_nodes.Count == 0 || _nodes.ValueAt(_nodes.Last).IsFull(pairs.TotalLength, options))
             BeginNode(id, pairs);
-        IdPlace last = _nodes.Last;
+        IdPosition last = _nodes.Last;
         StreamId master = _nodes.IdAt(last);
-        ref StreamNode node = ref Change(last);
+        ref StreamNode node = ref NodeForWrite(last);
         node.Append(unchecked((long)(id.Milliseconds - master.Milliseconds)),
             unchecked((long)(id.Sequence - master.Sequence)), pairs);
         _nodeBytes += node.MemoryBytes;
@@ -96,19 +96,19 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>Returns <see cref="Producers"/>, creating it if needed.</summary>
-    public StreamProducers MakeProducers() => Producers ??= new StreamProducers(_tally);
+    public StreamProducers GetOrCreateProducers() => Producers ??= new StreamProducers(_tally);
 
     /// <summary>An empty stream with the configured limits for producers.</summary>
     public static StreamValue Create(DataOptions options)
     {
         StreamValue stream = new();
-        if (options.StreamIdmp != (StreamProducers.DefaultDuration, StreamProducers.DefaultMost))
-            stream.MakeProducers().Configure(options.StreamIdmp.Duration, options.StreamIdmp.MaxSize);
+        if (options.StreamIdmp != (StreamProducers.DefaultDuration, StreamProducers.DefaultMaxSize))
+            stream.GetOrCreateProducers().Configure(options.StreamIdmp.Duration, options.StreamIdmp.MaxSize);
         return stream;
     }
 
     /// <summary>Discards the producer state if it holds only defaults.</summary>
-    public void DropIdleProducers() => Producers = Producers is { IsIdle: true } ? null : Producers;
+    public void DropDefaultProducers() => Producers = Producers is { IsDefault: true } ? null : Producers;
 
     /// <summary>Deletes an entry; false when there is none.</summary>
     public bool Delete(StreamId id)
@@ -143,7 +143,7 @@ internal sealed class StreamValue : RedisObject
             DeleteWithin(at.Node, at.Position);
         _count--;
         if (id == FirstId)
-            FindFirst();
+            UpdateFirstId();
         return true;
     }
 
@@ -156,7 +156,7 @@ internal sealed class StreamValue : RedisObject
         else
             TrimAll(rule, removed);
         if (_count < before)
-            FindFirst();
+            UpdateFirstId();
         return before - _count;
     }
 
@@ -166,9 +166,9 @@ internal sealed class StreamValue : RedisObject
     public StreamCursor Range(StreamId from, StreamId to) => new(_nodes, from, to, isReverse: false);
 
     /// <summary>The entries that are new to a group.</summary>
-    public StreamCursor NewTo(StreamGroup group)
+    public StreamCursor UndeliveredTo(StreamGroup group)
     {
-        StreamMark reached = group.Reached;
+        StreamMark reached = group.LastDeliveredMark;
         if (!group.LastDeliveredId.TryNext(out StreamId first))
             return Range(StreamId.Max, StreamId.Min);
         return reached.Id == group.LastDeliveredId && reached.Removals == _removals
@@ -197,7 +197,7 @@ internal sealed class StreamValue : RedisObject
     public bool RemoveGroup(ReadOnlySpan<byte> name)
     {
         StreamGroup? removed = _groups.Remove(name);
-        removed?.Release();
+        removed?.ReleaseMemory();
         return removed is not null;
     }
 
@@ -243,14 +243,14 @@ internal sealed class StreamValue : RedisObject
     /// <summary>Adds a node loaded from an RDB file. Returns false if its id already exists.</summary>
     public bool TryLoadNode(StreamId id, ListPack pack)
     {
-        StreamNode node = new(pack, _nodes.Edition);
+        StreamNode node = new(pack, _nodes.Generation);
         _nodeBytes += node.MemoryBytes;
         _count += node.Entries;
         return _nodes.TryAdd(id, node);
     }
 
     /// <summary>Recomputes <see cref="FirstId"/>.</summary>
-    public void FindFirst()
+    public void UpdateFirstId()
     {
         StreamCursor first = Range(StreamId.Min, StreamId.Max);
         FirstId = first.MoveNext() ? first.Id : StreamId.Min;
@@ -305,10 +305,10 @@ internal sealed class StreamValue : RedisObject
     private static void Add(ref Digest digest, StreamProducers producers)
     {
         digest.Add(producers.Duration);
-        digest.Add(producers.Most);
+        digest.Add(producers.MaxSize);
         digest.Add(producers.Added);
         digest.Add(producers.Duplicates);
-        for (IdPlace at = producers.All.First; !producers.All.IsNone(at); at = producers.All.Next(at))
+        for (IdPosition at = producers.All.First; !producers.All.IsNone(at); at = producers.All.Next(at))
         {
             Add(ref digest, producers.All.IdAt(at));
             digest.Add(producers.All.ValueAt(at).Producer);
@@ -344,11 +344,11 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>Returns a node for modification and subtracts its memory, which the caller must add back.</summary>
-    private ref StreamNode Change(IdPlace place)
+    private ref StreamNode NodeForWrite(IdPosition place)
     {
-        ref StreamNode node = ref _nodes.ForChange(place);
+        ref StreamNode node = ref _nodes.ValueForWrite(place);
         _nodeBytes -= node.MemoryBytes;
-        node.Own(_nodes.Edition);
+        node.EnsureUnshared(_nodes.Generation);
         return ref node;
     }
 
@@ -357,18 +357,18 @@ internal sealed class StreamValue : RedisObject
         ListPack pack = ListPack.Create();
         if (_nodes.Count > 0)
         {
-            ref StreamNode full = ref Change(_nodes.Last);
+            ref StreamNode full = ref NodeForWrite(_nodes.Last);
             _blocks.Close(ref full);
             _nodeBytes += full.MemoryBytes;
             pack = _blocks.Begin(pairs.TotalLength, _nodeBytes);
         }
 
-        StreamNode begun = StreamNode.Begin(pairs, _nodes.Edition, pack);
+        StreamNode begun = StreamNode.Begin(pairs, _nodes.Generation, pack);
         _nodeBytes += begun.MemoryBytes;
         _nodes.TryAdd(id, begun);
     }
 
-    private void RemoveNode(IdPlace place)
+    private void RemoveNode(IdPosition place)
     {
         StreamId id = _nodes.IdAt(place);
         StreamNode gone = _nodes.ValueAt(place);
@@ -379,12 +379,12 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
-    private StreamId LastIdOf(IdPlace place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
+    private StreamId LastIdOf(IdPosition place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
 
-    private void DeleteWithin(IdPlace place, int position)
+    private void DeleteWithin(IdPosition place, int position)
     {
-        ref StreamNode node = ref Change(place);
-        node.Mark(position);
+        ref StreamNode node = ref NodeForWrite(place);
+        node.MarkDeleted(position);
         node.CountDeleted(1);
         _nodeBytes += node.MemoryBytes;
     }
@@ -397,7 +397,7 @@ internal sealed class StreamValue : RedisObject
             int entries = _nodes.ValueAt(_nodes.First).Entries;
             if (rule.Limit > 0 && before - _count + entries > rule.Limit)
                 break;
-            if (MayGo(_nodes.First, entries, rule))
+            if (CanTrimNode(_nodes.First, entries, rule))
             {
                 for (StreamCursor at = Range(StreamId.Min, StreamId.Max); removed is not null && at.MoveNext()
                     && at.Node == _nodes.First;)
@@ -418,14 +418,14 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>Whether the rule allows removing a whole node with this many entries.</summary>
-    private bool MayGo(IdPlace node, int entries, in StreamTrim rule) =>
+    private bool CanTrimNode(IdPosition node, int entries, in StreamTrim rule) =>
         rule.MaxLength >= 0 ? _count - entries >= rule.MaxLength : LastIdOf(node) < rule.MinId;
 
     /// <summary>Trims with ACKED, skipping the entries that a group still needs.</summary>
     private void TrimAcknowledged(in StreamTrim rule, List<StreamId> removed)
     {
         StreamId next = StreamId.Min;
-        for (IdPlace node = _nodes.First; !_nodes.IsNone(node); node = _nodes.Seek(next))
+        for (IdPosition node = _nodes.First; !_nodes.IsNone(node); node = _nodes.Seek(next))
         {
             StreamId id = _nodes.IdAt(node);
             int entries = _nodes.ValueAt(node).Entries;
@@ -451,14 +451,14 @@ internal sealed class StreamValue : RedisObject
     /// <summary>Deletes the entries of the first node that the rule selects.</summary>
     private void TrimWithin(in StreamTrim rule, List<StreamId>? removed)
     {
-        IdPlace first = _nodes.First;
-        ref StreamNode node = ref Change(first);
+        IdPosition first = _nodes.First;
+        ref StreamNode node = ref NodeForWrite(first);
         int marked = 0;
         for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext() && at.Node == first; marked++)
         {
             if (rule.MaxLength >= 0 ? _count - marked <= rule.MaxLength : at.Id >= rule.MinId)
                 break;
-            node.Mark(at.Position);
+            node.MarkDeleted(at.Position);
             removed?.Add(at.Id);
         }
 

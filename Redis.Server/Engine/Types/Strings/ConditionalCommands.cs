@@ -44,7 +44,7 @@ internal static class ConditionalCommands
         }
 
         long at = 0;
-        if (options.Expiry.IsGiven && !options.Expiry.TryGetTime(context, "msetex", out at))
+        if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "msetex", out at))
             return;
         for (int i = first; i < end; i += 2)
         {
@@ -57,13 +57,13 @@ internal static class ConditionalCommands
         for (int i = first; i < end; i += 2)
         {
             context.Keyspace.SetString(args[i], args[i + 1], options.KeepExpiry);
-            if (options.Expiry.IsGiven)
+            if (options.Expiry.IsSpecified)
             {
                 context.Keyspace.SetExpiry(args[i], at);
                 context.Keyspace.Notify(EventClass.Generic, "expire"u8, args[i]);
             }
 
-            context.Keyspace.Modified(args[i], EventClass.String, "set"u8);
+            context.Keyspace.SignalModified(args[i], EventClass.String, "set"u8);
         }
 
         context.Reply.Integer(1);
@@ -84,7 +84,7 @@ internal static class ConditionalCommands
         }
 
         RedisValue value = context.Keyspace.FindForWrite(args[1]);
-        context.Keyspace.Answered(args[1], !value.IsNone);
+        context.Keyspace.RecordLookup(args[1], !value.IsNone);
         if (value.IsNone)
             context.Reply.Integer(0);
         else if (!value.IsString)
@@ -130,7 +130,7 @@ internal static class ConditionalCommands
     {
         bool isDeleted = context.Keyspace.Remove(key);
         if (isDeleted)
-            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         context.Reply.Integer(isDeleted);
     }
 }

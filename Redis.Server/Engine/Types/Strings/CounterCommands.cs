@@ -59,7 +59,7 @@ internal static class CounterCommands
 
         RedisValue result = RedisValue.FromBytes(Encoding.ASCII.GetBytes(sum.ToString()));
         Store(context, key, entry, result);
-        context.Keyspace.Modified(key, EventClass.String, "incrbyfloat"u8);
+        context.Keyspace.SignalModified(key, EventClass.String, "incrbyfloat"u8);
         result.WriteTo(context.Reply);
     }
 
@@ -82,7 +82,7 @@ internal static class CounterCommands
         }
 
         Store(context, key, entry, RedisValue.FromInteger(sum));
-        context.Keyspace.Modified(key, EventClass.String, "incrby"u8);
+        context.Keyspace.SignalModified(key, EventClass.String, "incrby"u8);
         context.Reply.Integer(sum);
     }
 

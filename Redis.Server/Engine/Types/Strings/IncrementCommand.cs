@@ -108,7 +108,7 @@ internal static class IncrementCommand
         if (options.IsAbsolute && at <= context.Horizon)
         {
             if (keyspace.Remove(key))
-                keyspace.Modified(key, EventClass.Generic, "del"u8);
+                keyspace.SignalModified(key, EventClass.Generic, "del"u8);
             return;
         }
 
@@ -116,7 +116,7 @@ internal static class IncrementCommand
             keyspace.Set(key, value);
         else
             keyspace.Store(entry, value);
-        keyspace.Modified(key, EventClass.String, name);
+        keyspace.SignalModified(key, EventClass.String, name);
         if (options.Persists && keyspace.ClearExpiry(key))
         {
             keyspace.Notify(EventClass.Generic, "persist"u8, key);

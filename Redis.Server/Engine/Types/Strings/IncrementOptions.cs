@@ -26,7 +26,7 @@ internal ref struct IncrementOptions
     /// <summary>ENX: sets the expiry only if the key has none.</summary>
     public bool OnlyWithoutExpiry { get; private set; }
 
-    public readonly bool HasExpiry => _expiry.IsGiven;
+    public readonly bool HasExpiry => _expiry.IsSpecified;
 
     /// <summary>Whether the expiry is an absolute time, which may be in the past.</summary>
     public readonly bool IsAbsolute => _expiry.IsAbsolute;
@@ -142,7 +142,7 @@ internal ref struct IncrementOptions
             return false;
         _expiry = new ExpiryArgument
         {
-            IsGiven = true,
+            IsSpecified = true,
             Text = operand,
             IsSeconds = isSeconds,
             IsAbsolute = isAbsolute

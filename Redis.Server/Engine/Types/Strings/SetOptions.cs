@@ -81,9 +81,9 @@ internal ref struct SetOptions
             return IfPresent = true;
         if (sets && _caller != CallKind.MSetEx && args.Is(i, "get"u8))
             return ReturnOld = true;
-        if (sets && !Expiry.IsGiven && args.Is(i, "keepttl"u8))
+        if (sets && !Expiry.IsSpecified && args.Is(i, "keepttl"u8))
             return KeepExpiry = true;
-        if (!sets && !Expiry.IsGiven && args.Is(i, "persist"u8))
+        if (!sets && !Expiry.IsSpecified && args.Is(i, "persist"u8))
             return Persist = true;
         return false;
     }
@@ -112,11 +112,11 @@ internal ref struct SetOptions
         if (KeepExpiry || Persist || !(isSeconds || isAbsolute || args.Is(i, "px"u8)))
             return false;
         // As in Redis, the same option may be repeated, and the last one wins.
-        if (Expiry.IsGiven && (Expiry.IsSeconds != isSeconds || Expiry.IsAbsolute != isAbsolute))
+        if (Expiry.IsSpecified && (Expiry.IsSeconds != isSeconds || Expiry.IsAbsolute != isAbsolute))
             return false;
         Expiry = new ExpiryArgument
         {
-            IsGiven = true,
+            IsSpecified = true,
             Text = args[i + 1],
             IsSeconds = isSeconds,
             IsAbsolute = isAbsolute

@@ -59,11 +59,11 @@ internal static class StringCommands
         }
 
         long at = 0;
-        if (options.Expiry.IsGiven && !options.Expiry.TryGetTime(context, "set", out at))
+        if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "set", out at))
             return;
         RedisValue old = context.Keyspace.FindForWrite(key);
         if (options.ReturnOld)
-            context.Keyspace.Answered(key, !old.IsNone);
+            context.Keyspace.RecordLookup(key, !old.IsNone);
         bool isMet = options.Allows(!old.IsNone);
         if ((isMet && !options.Condition.TryCompare(context, old, out isMet))
             || (options.ReturnOld && !TryReplyOld(context, old)))
@@ -79,7 +79,7 @@ internal static class StringCommands
         }
 
         SetAndNotify(context, key, args[2], options.KeepExpiry);
-        if (options.Expiry.IsGiven)
+        if (options.Expiry.IsSpecified)
             Expire(context, key, at);
         if (!options.ReturnOld)
             context.Reply.Ok();
@@ -108,44 +108,44 @@ internal static class StringCommands
             return;
         }
 
-        if (!TryAnswerString(context, key, out RedisValue value))
+        if (!TryFindForGetAndSet(context, key, out RedisValue value))
             return;
         long at = 0;
-        if (!value.IsNone && options.Expiry.IsGiven && !options.Expiry.TryGetTime(context, "getex", out at))
+        if (!value.IsNone && options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "getex", out at))
             return;
         Reply(context, value);
         if (value.IsNone)
             return;
-        if (options.Expiry.IsGiven && options.Expiry.IsAbsolute && at <= context.Horizon)
+        if (options.Expiry.IsSpecified && options.Expiry.IsAbsolute && at <= context.Horizon)
         {
             context.Keyspace.Remove(key);
-            context.Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
-        else if (options.Expiry.IsGiven)
+        else if (options.Expiry.IsSpecified)
         {
             Expire(context, key, at);
-            context.Keyspace.Modified(key);
+            context.Keyspace.SignalModified(key);
         }
         else if (options.Persist && context.Keyspace.ClearExpiry(key))
         {
-            context.Keyspace.Modified(key, EventClass.Generic, "persist"u8);
+            context.Keyspace.SignalModified(key, EventClass.Generic, "persist"u8);
         }
     }
 
     public static void GetDel(CommandContext context, CommandArgs args)
     {
-        if (!TryAnswerString(context, args[1], out RedisValue value))
+        if (!TryFindForGetAndSet(context, args[1], out RedisValue value))
             return;
         Reply(context, value);
         if (value.IsNone)
             return;
         context.Keyspace.Remove(args[1]);
-        context.Keyspace.Modified(args[1], EventClass.Generic, "del"u8);
+        context.Keyspace.SignalModified(args[1], EventClass.Generic, "del"u8);
     }
 
     public static void GetSet(CommandContext context, CommandArgs args)
     {
-        if (!TryAnswerString(context, args[1], out RedisValue value))
+        if (!TryFindForGetAndSet(context, args[1], out RedisValue value))
             return;
         Reply(context, value);
         SetAndNotify(context, args[1], args[2]);
@@ -192,11 +192,11 @@ internal static class StringCommands
     }
 
     /// <summary>Finds a string that is both modified and returned, counting a keyspace hit or miss.</summary>
-    private static bool TryAnswerString(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value)
+    private static bool TryFindForGetAndSet(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value)
     {
         if (!context.TryWriteString(key, out value, out _))
             return false;
-        context.Keyspace.Answered(key, !value.IsNone);
+        context.Keyspace.RecordLookup(key, !value.IsNone);
         return true;
     }
 
@@ -224,7 +224,7 @@ internal static class StringCommands
         bool keepExpiry = false)
     {
         context.Keyspace.SetString(key, value, keepExpiry);
-        context.Keyspace.Modified(key, EventClass.String, "set"u8);
+        context.Keyspace.SignalModified(key, EventClass.String, "set"u8);
     }
 
     private static void SetWithExpiry(CommandContext context, CommandArgs args, string command, ExpiryArgument expiry)

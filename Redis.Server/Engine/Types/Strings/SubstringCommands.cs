@@ -35,11 +35,11 @@ internal static class SubstringCommands
                 return;
             length += oldLength;
             RedisValue value = old.Resize(length);
-            suffix.CopyTo(context.Keyspace.BufferForChange(value, oldLength, suffix.Length)[oldLength..]);
+            suffix.CopyTo(context.Keyspace.BufferForWrite(value, oldLength, suffix.Length)[oldLength..]);
             context.Keyspace.Store(entry, value);
         }
 
-        context.Keyspace.Modified(key, EventClass.String, "append"u8);
+        context.Keyspace.SignalModified(key, EventClass.String, "append"u8);
         context.Reply.Integer(length);
     }
 
@@ -86,12 +86,12 @@ internal static class SubstringCommands
             return;
         int length = Math.Max(oldLength, (int)offset + part.Length);
         value = value.Resize(length);
-        part.CopyTo(context.Keyspace.BufferForChange(value, (int)offset, part.Length)[(int)offset..]);
+        part.CopyTo(context.Keyspace.BufferForWrite(value, (int)offset, part.Length)[(int)offset..]);
         if (entry < 0)
             context.Keyspace.Set(key, value);
         else
             context.Keyspace.Store(entry, value);
-        context.Keyspace.Modified(key, EventClass.String, "setrange"u8);
+        context.Keyspace.SignalModified(key, EventClass.String, "setrange"u8);
         context.Reply.Integer(length);
     }
 

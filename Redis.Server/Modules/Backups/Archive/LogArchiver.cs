@@ -68,7 +68,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
 
     private TimeSpan Interval => services.Options.Backups.ArchiveEvery;
 
-    private string Destination => services.Options.Backups.To;
+    private string Destination => services.Options.Backups.Destination;
 
     private bool IsEnabled => Interval > TimeSpan.Zero && Destination.Length > 0;
 
@@ -124,7 +124,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         while (!_stop.IsCancellationRequested)
         {
             bool leads = IsEnabled && Consensus.State.Role == RaftRole.Leader;
-            if (leads && IsActive && Consensus.IsCurrent)
+            if (leads && IsActive && Consensus.IsUpToDateLeader)
                 Attempt(ArchiveWhileLeading);
             else
                 _wake.WaitOne(leads ? PollInterval : Timeout.InfiniteTimeSpan);
@@ -135,7 +135,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     {
         (RaftChange leadership, string destination) = (Consensus.State, Destination);
         IBackupStore store =
-            BackupStores.Open(services.Options.PathOf(destination), BackupStores.DefaultTimeout, _stop.Token);
+            BackupStores.Open(services.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
         using ArchiveWriter writer =
             new(store, services.Host.Self.ClusterId, leadership.Term, FindStart(store), _stop.Token);
         long? uploadedAt = null;
@@ -263,7 +263,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
             .Select(number => number.ToString(CultureInfo.InvariantCulture))];
         byte[] payload = RespClient.Request(["RAFT.BACKUP", isAfterGap ? "GAP" : "ARCHIVED", .. position]).ToArray();
         TaskCompletionSource done = new();
-        if (Consensus.ProposePayload(payload, _ => done.TrySetResult()))
+        if (Consensus.ProposeAsLeader(payload, _ => done.TrySetResult()))
             done.Task.Wait(CommitTimeout, _stop.Token);
     }
 

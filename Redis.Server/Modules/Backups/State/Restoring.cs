@@ -43,7 +43,7 @@ internal sealed class Restoring(CommandContext context)
     /// <param name="error">The error reply if it cannot start.</param>
     public long Begin(bool replaces, out string error)
     {
-        error = context.IsCopy ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
+        error = context.IsReplica ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
             : !replaces && context.Databases.Count > 0 ? $"ERR the cluster has {context.Databases.Count} keys"
             : "";
         if (error.Length > 0)

@@ -80,7 +80,7 @@ internal sealed class MemberReportCache(
     private async Task<(NodeReport? Report, string Trouble)> LocalReportAsync()
     {
         TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        services.Host.Application.Post(() => slow.SetResult([.. services.Meter.SlowLog.Entries]));
+        services.Host.ApplyLoop.Post(() => slow.SetResult([.. services.Meter.SlowLog.Entries]));
         Task first = await Task.WhenAny(slow.Task, Task.Delay(RequestTimeout)).ConfigureAwait(false);
         return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
     }
@@ -96,7 +96,7 @@ internal sealed class MemberReportCache(
         using CancellationTokenSource timeout = new(RequestTimeout);
         try
         {
-            RespReply reply = await services.Host.NodeClient.AskAsync(member.Address, ReportRequest, timeout.Token)
+            RespReply reply = await services.Host.NodeClient.CallAsync(member.Address, ReportRequest, timeout.Token)
                 .ConfigureAwait(false);
             if (reply.IsError)
                 return (null, $"replied with an error: {reply.Text}");

@@ -131,7 +131,7 @@ internal sealed record NodeReport
     {
         MetricRegistry metrics = services.Metrics;
         RaftStatus? status = services.Host.Consensus.Read<RaftStatus?>(static (server, _) => server.Status(), null);
-        (long p50, long p99) = services.ReplyTimes.Sum();
+        (long p50, long p99) = services.ReplyLatency.Percentiles();
         return new NodeReport
         {
             Cluster = services.Host.Self.ClusterId,
@@ -144,7 +144,7 @@ internal sealed record NodeReport
             Term = status?.Term ?? 0,
             Leader = status?.Leader ?? 0,
             Last = status?.Cursors.Last ?? 0,
-            Applied = services.Host.Application.AppliedIndex,
+            Applied = services.Host.ApplyLoop.AppliedIndex,
             Followers = [.. (status?.Peers ?? []).Select(peer => new FollowerReport(
                 peer.Id, peer.LagEntries, peer.LagTime?.TotalSeconds, peer.Silence.TotalSeconds))],
             Keys = services.Databases.Count,
@@ -168,8 +168,8 @@ internal sealed record NodeReport
             ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
-            Certificates = [.. services.Tls.Terms.Select(term =>
-                new CertificateReport(term.Option, (term.End - DateTime.UtcNow).TotalSeconds))],
+            Certificates = [.. services.Tls.CertificateExpiries.Select(term =>
+                new CertificateReport(term.Option, (term.ExpiresAt - DateTime.UtcNow).TotalSeconds))],
             PagePort = services.Options.Monitoring.MetricsPort,
             Now = new Activity(services.Sampler.Requests.PerSecond, p50, p99),
             History = history.Latest,

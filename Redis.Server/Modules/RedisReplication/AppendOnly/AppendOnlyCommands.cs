@@ -12,7 +12,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
 
     private readonly SourceCommands _commands = new(context);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private FollowedSource _position = new(Number: 0, Host: "", Port: 0);
+    private ReplicationSource _position = new(Number: 0, Host: "", Port: 0);
     private byte[] _buffer = new byte[2 * ReadSize];
     private int _length;
 
@@ -91,7 +91,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
             context.EndEntry(expiries: 0);
             context.Version = version;
         });
-        if (_position.Refusal.Length > 0)
-            throw new StorageException($"'{file.Name}' cannot be loaded here: {_position.Refusal}");
+        if (_position.StopReason.Length > 0)
+            throw new StorageException($"'{file.Name}' cannot be loaded here: {_position.StopReason}");
     }
 }

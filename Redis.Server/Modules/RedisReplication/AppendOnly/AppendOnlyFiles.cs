@@ -27,7 +27,7 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
         List<string> bases = [], increments = [];
         foreach (string line in File.ReadLines(manifest))
         {
-            List<string> words = Words.Split(line) ?? [];
+            List<string> words = ConfigTokenizer.Split(line) ?? [];
             string part = Path.Combine(directory, folder, ValueOf(words, "file"));
             switch (ValueOf(words, "type"))
             {

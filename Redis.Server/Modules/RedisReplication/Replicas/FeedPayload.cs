@@ -8,17 +8,17 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </summary>
 internal static class FeedPayload
 {
-    private const int HistoryAt = 9;
-    private const int HistorySize = 20;
+    private const int ReplicationIdOffset = 9;
+    private const int ReplicationIdSize = 20;
 
     public static byte[] Build(long until)
     {
-        byte[] payload = new byte[HistoryAt + HistorySize];
+        byte[] payload = new byte[ReplicationIdOffset + ReplicationIdSize];
         new PayloadWriter(payload).Put(EntryPayload.Feed).Put(until);
-        System.Security.Cryptography.RandomNumberGenerator.Fill(payload.AsSpan(HistoryAt));
+        System.Security.Cryptography.RandomNumberGenerator.Fill(payload.AsSpan(ReplicationIdOffset));
         return payload;
     }
 
     public static (long Until, string ReplicationId) Read(ReadOnlySpan<byte> payload) =>
-        (new PayloadReader(payload, 1).Long(), Convert.ToHexStringLower(payload[HistoryAt..]));
+        (new PayloadReader(payload, 1).Long(), Convert.ToHexStringLower(payload[ReplicationIdOffset..]));
 }

@@ -7,13 +7,13 @@ namespace Redis.Server.Modules.RedisReplication;
 /// Converts a snapshot to the RDB format of Redis 7.4 and later, which encodes field expiries in the hashes themselves.
 /// For redis-cli --rdb.
 /// </summary>
-internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunks
+internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunkSink
 {
     private const int ChunkSize = 256 * 1024;
 
     private readonly Action<ReadOnlyMemory<byte>> _send;
     private readonly RdbOutput _output;
-    private readonly RdbValueWriter _values = new(new RdbDialect(IsDump: false, HasFieldTimes: true));
+    private readonly RdbValueWriter _values = new(new RdbDialect(IsDump: false, HasFieldExpiries: true));
     private int _database = -1;
     private ulong _checksum;
 
@@ -28,7 +28,7 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunks
     {
         snapshot.Position = 0;
         RdbReader start = new(snapshot, new DataOptions());
-        start.ReadStart();
+        start.ReadPreamble();
         FieldExpiryRdbConverter copy = new(send);
         RdbFile.WriteHeader(copy._output, start.Extras);
         snapshot.Position = 0;
@@ -36,7 +36,7 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunks
             .Load(new Databases(), stop);
     }
 
-    void IRdbChunks.Add(byte[] chunk, int length)
+    void IRdbChunkSink.Add(byte[] chunk, int length)
     {
         _checksum = Crc64.Update(_checksum, chunk.AsSpan(0, length));
         _send(chunk.AsMemory(0, length));
@@ -49,10 +49,10 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunks
             RdbFile.WriteDatabase(_output, _database = keyspace.Number);
 
         if (value.Object is StreamValue stream)
-            ActiveTimes.Write(stream, _output);
+            ConsumerActiveTimes.Write(stream, _output);
 
         if (value.Object is SetValue set)
-            SetForm.Write(set, _output);
+            SetEncodingField.Write(set, _output);
 
         RdbFile.WriteKey(_output, key, _values.TypeOf(value), expiry);
         _values.Write(value, _output);

@@ -16,7 +16,7 @@ internal sealed class FullSyncSupplement : IKeyLoader
 
     /// <summary>Whether a snapshot may contain such state. Much faster than parsing it.</summary>
     public static bool IsNeeded(Stream snapshot) =>
-        FieldTimes.AreIn(snapshot) || RdbFile.Mentions(snapshot, RdbFile.StreamSupplementField);
+        HashFieldExpiries.MayOccurIn(snapshot) || RdbFile.ContainsFieldName(snapshot, RdbFile.StreamSupplementField);
 
     /// <summary>Parses a snapshot and sends the commands. Blocks until it is done.</summary>
     /// <returns>The number of bytes sent.</returns>
@@ -39,10 +39,10 @@ internal sealed class FullSyncSupplement : IKeyLoader
         if (value.Object is HashValue { Expiry: { } times })
         {
             Select(keyspace.Number);
-            FieldTimesCommand.Write(_commands, key, times);
+            FieldExpiryCommand.Write(_commands, key, times);
         }
         else if (value.Object is StreamValue stream
-            && (stream.Producers is not null || stream.Groups.Any(static group => group.GivenBackCount > 0)))
+            && (stream.Producers is not null || stream.Groups.Any(static group => group.ReleasedCount > 0)))
         {
             Select(keyspace.Number);
             StreamStateCommands.Write(_commands, key, stream);

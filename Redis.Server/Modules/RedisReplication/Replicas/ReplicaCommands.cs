@@ -33,7 +33,7 @@ internal static class ReplicaCommands
             }
             else if (args.Is(i, "ip-address"u8))
             {
-                replica.Host = ByteText.Of(value);
+                replica.Host = ByteText.Decode(value);
             }
             else if (args.Is(i, "capa"u8))
             {
@@ -80,7 +80,7 @@ internal static class ReplicaCommands
     private static void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (Numbers.TryParseInteger(args[2], out long next))
-            Begin(client, ByteText.Of(args[1]), next - 1, reply);
+            Begin(client, ByteText.Decode(args[1]), next - 1, reply);
         else
             reply.Error(Errors.NotInteger);
     }

@@ -42,7 +42,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// <summary>Serves the replica until either side closes the connection.</summary>
     public async Task RunAsync(Transport transport)
     {
-        await client.Output.EmptiedAsync().ConfigureAwait(false);
+        await client.Output.WaitUntilEmptyAsync().ConfigureAwait(false);
         using CancellationTokenSource cancellation = new();
         Task listening = ListenAsync(transport, cancellation);
         replicas.Add(this);
@@ -123,11 +123,11 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         if (_description.Content != CopyContent.Everything)
         {
             RdbReader start = new(snapshot, new DataOptions());
-            start.ReadStart();
+            start.ReadPreamble();
             await SendFileAsync(transport, WithoutKeys(start.Extras), cancellation).ConfigureAwait(false);
         }
-        else if (_description.SupportsEofMarker && replicas.FilesHaveFieldTimes && await WaitAsync(
-            Task.Run(() => FieldTimes.AreIn(snapshot), cancellation), transport, cancellation).ConfigureAwait(false))
+        else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await WaitAsync(
+            Task.Run(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation), transport, cancellation).ConfigureAwait(false))
         {
             await SendWithFieldTimesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
         }
@@ -159,7 +159,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     {
         using Stream snapshot = await TakeSnapshotAsync(transport, cancellation).ConfigureAwait(false);
         RdbReader start = new(snapshot, new DataOptions());
-        start.ReadStart();
+        start.ReadPreamble();
         if (ReplicaFeed.Find(start.Extras) is not { } position || position.ReplicationId != reader.ReplicationId
             || position.Offset < reader.Offset)
         {

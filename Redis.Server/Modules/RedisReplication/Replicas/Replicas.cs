@@ -55,7 +55,7 @@ internal sealed class Replicas : IDisposable
     public Backlog Backlog => Feed.Backlog;
 
     /// <summary>Whether files for redis-cli --rdb include hash field expiries.</summary>
-    public bool FilesHaveFieldTimes => _options.Replication.FilesHaveFieldTimes;
+    public bool RdbIncludesFieldExpiries => _options.Replication.RdbIncludesFieldExpiries;
 
     /// <summary>The connected replicas. Any thread.</summary>
     public IReadOnlyList<ReplicaConnection> All => Volatile.Read(ref _all);
@@ -98,7 +98,7 @@ internal sealed class Replicas : IDisposable
     public void ProposeRenewal()
     {
         byte[] payload = FeedPayload.Build(Platform.UnixMilliseconds + (long)Lease.TotalMilliseconds);
-        _consensus.ProposePayload(payload, static _ => { });
+        _consensus.ProposeAsLeader(payload, static _ => { });
     }
 
     /// <summary>Waits until the feed is running. Returns null, or the error for the replica.</summary>
@@ -129,7 +129,7 @@ internal sealed class Replicas : IDisposable
         for (long begun = Environment.TickCount64; Environment.TickCount64 - begun < WaitTimeout.TotalMilliseconds;)
         {
             TaskCompletionSource<bool> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            if (_consensus.CatchUp(done.SetResult) && await done.Task.WaitAsync(cancellation).ConfigureAwait(false))
+            if (_consensus.ReadBarrier(done.SetResult) && await done.Task.WaitAsync(cancellation).ConfigureAwait(false))
                 return true;
 
             await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
@@ -179,7 +179,7 @@ internal sealed class Replicas : IDisposable
             using CancellationTokenSource limit = new(_options.Raft.ProxyResponseTimeout);
             try
             {
-                await _nodeClient.AskAsync(leader, ["RAFT.NODE", "REPLICAS"], limit.Token).ConfigureAwait(false);
+                await _nodeClient.CallAsync(leader, ["RAFT.NODE", "REPLICAS"], limit.Token).ConfigureAwait(false);
             }
             catch (IOException)
             {

@@ -32,8 +32,8 @@ internal static class ReplicaOfCommands
         if (!context.TryInteger(args[2], 0, 65535, out long port, "ERR Invalid master port"u8))
             return;
 
-        string host = ByteText.Of(args[1]);
-        if (state.Source is { Refusal: "" } source && source.Port == port
+        string host = ByteText.Decode(args[1]);
+        if (state.Source is { StopReason: "" } source && source.Port == port
             && string.Equals(source.Host, host, StringComparison.OrdinalIgnoreCase))
         {
             context.Reply.SimpleString("OK Already connected to specified master"u8);

@@ -34,9 +34,9 @@ internal sealed class ReplicaOfFilter(
             return null;
         }
 
-        string master = $"{ByteText.Of(args[1])}:{ByteText.Of(args[2])}";
+        string master = $"{ByteText.Decode(args[1])}:{ByteText.Decode(args[2])}";
         return isSentinel ? RefuseSentinel(client, master)
-            : IsMember(master) ? ByteText.Bytes($"-ERR {master} is a member of this cluster\r\n")
+            : IsMember(master) ? ByteText.Encode($"-ERR {master} is a member of this cluster\r\n")
             : null;
     }
 
@@ -68,7 +68,7 @@ internal sealed class ReplicaOfFilter(
         using CancellationTokenSource timeout = Platform.NewTimeout(options.Raft.ProxyResponseTimeout);
         try
         {
-            await nodes.AskAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], timeout.Token)
+            await nodes.CallAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], timeout.Token)
                 .ConfigureAwait(false);
         }
         catch (IOException)
@@ -82,6 +82,6 @@ internal sealed class ReplicaOfFilter(
     /// </summary>
     private bool IsMember(string address) =>
         GroupView.Of(consensus, identity).LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
-        || (HostPort.TryParse(address, out string host, out int port) && OwnAddresses.IsLoopback(host)
+        || (HostPort.TryParse(address, out string host, out int port) && LocalAddresses.IsLoopback(host)
             && (port == options.Port || port == options.Tls.Port));
 }

@@ -40,14 +40,14 @@ internal static class SourceCommandClassifier
     /// <summary>Finds the command's row. Returns why this server cannot execute it, or null.</summary>
     public static string? Resolve(CommandContext context, CommandArgs args, int database, out Command? command)
     {
-        command = context.Table.Named(args);
+        command = context.Table.Lookup(args);
         if (command?.Handler is null || command.Since > context.Version || !command.Accepts(args.Count))
         {
             string name = RdbReader.Printable(args[0].ToArray());
             return $"the source ran '{name}', which this server does not have in that form";
         }
 
-        return database < context.Options.Databases || context.Version >= GroupVersion.SourceDecides
+        return database < context.Options.Databases || context.Version >= GroupVersion.SourceBypassesLimits
             ? null
             : $"the source uses database {database}, and this server has {context.Options.Databases} databases: "
                 + "see the option databases";

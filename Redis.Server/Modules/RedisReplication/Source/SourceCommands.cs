@@ -12,19 +12,19 @@ internal sealed class SourceCommands(CommandContext context)
 
     /// <summary>Executes the commands of an entry. The first failure stops replication from this source.</summary>
     /// <returns>The source with its new offset, and the failure if there was one.</returns>
-    public FollowedSource Run(FollowedSource source, ReadOnlySpan<byte> commands)
+    public ReplicationSource Run(ReplicationSource source, ReadOnlySpan<byte> commands)
     {
         RespWriter outer = context.Reply;
         DataOptions options = context.Options;
         context.Reply = Reply;
-        if (context.Version >= GroupVersion.SourceDecides)
+        if (context.Version >= GroupVersion.SourceBypassesLimits)
         {
             context.IsFromSource = true;
             context.Options = options with { ProtoMaxBulkLen = Array.MaxLength, Databases = int.MaxValue };
         }
 
         context.IsInTransaction = true; // blocking commands must not block: the source has served them
-        context.Databases.KeepDueKeys();
+        context.Databases.SuspendExpiry();
         context.Replacement.IsApplyingUpstream = true;
         try
         {
@@ -40,7 +40,7 @@ internal sealed class SourceCommands(CommandContext context)
         }
     }
 
-    private FollowedSource RunAll(FollowedSource source, ReadOnlySpan<byte> commands)
+    private ReplicationSource RunAll(ReplicationSource source, ReadOnlySpan<byte> commands)
     {
         int database = source.Database;
         string? refusal = null;
@@ -66,7 +66,7 @@ internal sealed class SourceCommands(CommandContext context)
             done += refusal is null ? length : 0;
         }
 
-        return source with { Offset = source.Offset + done, Database = database, Refusal = refusal ?? "" };
+        return source with { Offset = source.Offset + done, Database = database, StopReason = refusal ?? "" };
     }
 
     private string? RunRewritten(CommandArgs args, int database)
@@ -100,16 +100,16 @@ internal sealed class SourceCommands(CommandContext context)
         {
             context.Run(command, args);
         }
-        catch (Exception exception) when (SharedDefect.Is(exception))
+        catch (Exception exception) when (DeterministicFault.Is(exception))
         {
             return $"'{command.FullName}' of the source could not be run: {exception.Message}";
         }
 
-        context.CallMeter?.Ran(command, args, started, Reply.Written);
+        context.CallMeter?.OnExecuted(command, args, started, Reply.Written);
 
         // A script that fails partway has failed at the same point on the source.
         return Reply.ErrorCount == 0 || command is ScriptCommand
             ? null
-            : $"'{command.FullName}' of the source failed here: {ByteText.Of(Reply.Written[1..].TrimEnd("\r\n"u8))}";
+            : $"'{command.FullName}' of the source failed here: {ByteText.Decode(Reply.Written[1..].TrimEnd("\r\n"u8))}";
     }
 }

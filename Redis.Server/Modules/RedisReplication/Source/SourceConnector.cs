@@ -49,8 +49,8 @@ internal sealed class SourceConnector : IDisposable
 
     private void OnSourceChanged()
     {
-        if (_context.SourceState.Source is { Refusal.Length: > 0 } source)
-            _logger.LogError("{Host}:{Port} cannot be followed: {Reason}", source.Host, source.Port, source.Refusal);
+        if (_context.SourceState.Source is { StopReason.Length: > 0 } source)
+            _logger.LogError("{Host}:{Port} cannot be followed: {Reason}", source.Host, source.Port, source.StopReason);
 
         Reconcile();
     }
@@ -59,7 +59,7 @@ internal sealed class SourceConnector : IDisposable
     public void Reconcile()
     {
         long wanted = _consensus.State.Role == RaftRole.Leader
-            && _context.SourceState.Source is { Refusal: "" } source ? source.Number : 0;
+            && _context.SourceState.Source is { StopReason: "" } source ? source.Number : 0;
         lock (_lock)
         {
             if (wanted == _followed)
@@ -103,14 +103,14 @@ internal sealed class SourceConnector : IDisposable
         {
             // Apply all earlier entries first, including those of previous leaders: they determine the offset to resume
             // at.
-            if (!await AppliedAsync().ConfigureAwait(false) || _context.SourceState.Source is not { Refusal: "" } source
+            if (!await AppliedAsync().ConfigureAwait(false) || _context.SourceState.Source is not { StopReason: "" } source
                 || source.Number != number)
             {
                 return "this node is not the leader";
             }
 
             if (_context.Replacement.Copy is not null)
-                await proposer.AddAsync(SourceStep.CopyBreaksOff, 0, default).ConfigureAwait(false);
+                await proposer.AddAsync(SourceStep.FullSyncAborted, 0, default).ConfigureAwait(false);
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);
             using SourceLink link = new(source, _self.ClusterId, _context, proposer, transport, _options, _logger);
@@ -135,6 +135,6 @@ internal sealed class SourceConnector : IDisposable
     private Task<bool> AppliedAsync()
     {
         TaskCompletionSource<bool> applied = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        return _consensus.CatchUp(applied.SetResult) ? applied.Task : Task.FromResult(false);
+        return _consensus.ReadBarrier(applied.SetResult) ? applied.Task : Task.FromResult(false);
     }
 }

@@ -38,7 +38,7 @@ internal sealed class SourceLink : IDisposable
     private static readonly TimeSpan AcknowledgeInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(5);
 
-    private readonly FollowedSource _source;
+    private readonly ReplicationSource _source;
     private readonly string _clusterId;
     private readonly CommandContext _context;
     private readonly SourceProposer _proposer;
@@ -57,7 +57,7 @@ internal sealed class SourceLink : IDisposable
     /// <param name="transport">The connection, which the link owns.</param>
     /// <param name="options">Credentials and timeouts.</param>
     /// <param name="logger">Logs the progress of syncs.</param>
-    public SourceLink(FollowedSource source, string clusterId, CommandContext context, SourceProposer proposer,
+    public SourceLink(ReplicationSource source, string clusterId, CommandContext context, SourceProposer proposer,
         Transport transport, ServerOptions options, ILogger logger)
     {
         _source = source;
@@ -99,7 +99,7 @@ internal sealed class SourceLink : IDisposable
                 await CopyAsync(replicationId, offset).ConfigureAwait(false);
                 break;
             case ["+CONTINUE", var replicationId] when replicationId != _source.ReplicationId:
-                await _proposer.AddAsync(SourceStep.Renamed, offset, Encoding.ASCII.GetBytes(replicationId))
+                await _proposer.AddAsync(SourceStep.ReplicationIdChanged, offset, Encoding.ASCII.GetBytes(replicationId))
                     .ConfigureAwait(false);
                 break;
             case ["+CONTINUE", ..]:
@@ -165,7 +165,7 @@ internal sealed class SourceLink : IDisposable
         State = SourceLinkState.Copying;
         string announced = await _input.ReadLineAsync().ConfigureAwait(false);
         _logger.LogInformation("Full sync from {Host}:{Port} started", _source.Host, _source.Port);
-        await _proposer.AddAsync(SourceStep.CopyBegins, offset, default).ConfigureAwait(false);
+        await _proposer.AddAsync(SourceStep.FullSyncStarted, offset, default).ConfigureAwait(false);
         if (announced.StartsWith("$EOF:", StringComparison.Ordinal) && announced.Length == 5 + MarkerLength)
         {
             await CopyUntilMarkerAsync(Encoding.ASCII.GetBytes(announced[5..])).ConfigureAwait(false);
@@ -180,10 +180,10 @@ internal sealed class SourceLink : IDisposable
             throw new IOException($"it announced its RDB file with '{announced}'");
         }
 
-        await _proposer.AddAsync(SourceStep.CopyEnds, offset, Encoding.ASCII.GetBytes(replicationId))
+        await _proposer.AddAsync(SourceStep.FullSyncCompleted, offset, Encoding.ASCII.GetBytes(replicationId))
             .ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
-        if (_context.SourceState.Source is not { Refusal: "" })
+        if (_context.SourceState.Source is not { StopReason: "" })
             throw new IOException("it has data that this server does not support");
 
         _logger.LogInformation("Full sync from {Host}:{Port} finished: {Keys} keys", _source.Host, _source.Port,
@@ -228,7 +228,7 @@ internal sealed class SourceLink : IDisposable
 
         if (length > 0)
         {
-            await _proposer.AddAsync(SourceStep.CopyPiece, 0, _input.Unread[..length]).ConfigureAwait(false);
+            await _proposer.AddAsync(SourceStep.FullSyncChunk, 0, _input.Unread[..length]).ConfigureAwait(false);
             _input.Take(length);
         }
     }
@@ -285,7 +285,7 @@ internal sealed class SourceLink : IDisposable
         SourceCommandKind kind = SourceCommandClassifier.Of(args);
         switch (kind)
         {
-            case SourceCommandKind.Run when _context.Table.Named(args) is { } newer && newer.Since > _context.Version:
+            case SourceCommandKind.Run when _context.Table.Lookup(args) is { } newer && newer.Since > _context.Version:
                 throw new IOException($"it ran '{newer.FullName}', which requires all nodes to run this release");
             case SourceCommandKind.Run:
                 return SourceCommandClassifier.Resolve(_context, args, database, out _);
@@ -305,7 +305,7 @@ internal sealed class SourceLink : IDisposable
 
     private async Task RefuseAsync(string reason)
     {
-        await _proposer.AddAsync(SourceStep.Refused, 0, ByteText.Bytes(reason)).ConfigureAwait(false);
+        await _proposer.AddAsync(SourceStep.Refused, 0, ByteText.Encode(reason)).ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
         throw new IOException(reason);
     }
@@ -313,10 +313,10 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Ends a replication loop: the cluster keeps its data and becomes a master again.</summary>
     private async Task BreakLoopAsync(string reason)
     {
-        if (_context.Version < GroupVersion.Loops)
+        if (_context.Version < GroupVersion.ReplicationLoops)
             await RefuseAsync(reason).ConfigureAwait(false);
 
-        await _proposer.AddAsync(SourceStep.LeadsBack, 0, default).ConfigureAwait(false);
+        await _proposer.AddAsync(SourceStep.LoopDetected, 0, default).ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
         _logger.LogError("{Host}:{Port} is not followed: {Reason}", _source.Host, _source.Port, reason);
         throw new IOException(reason);

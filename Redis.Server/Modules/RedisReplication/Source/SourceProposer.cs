@@ -27,7 +27,7 @@ internal sealed class SourceProposer(IConsensus consensus, long source)
         await WaitUntilPendingAsync(MaxPendingBytes).ConfigureAwait(false);
         byte[] payload = SourcePayload.Build(step, source, offset, bytes.Span);
         AddPending(payload.Length);
-        while (!consensus.ProposePayload(payload, fate => OnOutcome(fate, payload.Length, applied)))
+        while (!consensus.ProposeAsLeader(payload, fate => OnOutcome(fate, payload.Length, applied)))
         {
             if (consensus.State.Role != Raft.Core.RaftRole.Leader)
             {

@@ -14,16 +14,16 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
 
     private readonly SourceCommands _commands = new(context);
     private readonly DataReplacement _replacement = context.Replacement;
-    private volatile FollowedSource? _source;
+    private volatile ReplicationSource? _source;
 
     /// <summary>The upstream Redis; null if there is none, and clients may write. Any thread.</summary>
-    public FollowedSource? Source
+    public ReplicationSource? Source
     {
         get => _source;
         private set
         {
-            context.IsCopy = value is not null;
-            bool isAnother = _source?.Number != value?.Number || _source?.Refusal != value?.Refusal;
+            context.IsReplica = value is not null;
+            bool isAnother = _source?.Number != value?.Number || _source?.StopReason != value?.StopReason;
             _source = value;
             if (isAnother)
                 Changed?.Invoke();
@@ -38,7 +38,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     {
         _replacement.DropCopy();
         context.Waiting.UnblockAll();
-        Source = new FollowedSource(context.Entry.Index, host, port);
+        Source = new ReplicationSource(context.Entry.Index, host, port);
     }
 
     /// <summary>REPLICAOF NO ONE: keeps the data and makes it writable.</summary>
@@ -51,50 +51,50 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// <summary>Whether a step is cheap enough for a network thread to apply.</summary>
     public bool IsQuick(ReadOnlySpan<byte> payload) => SourcePayload.StepOf(payload) switch
     {
-        SourceStep.CopyPiece => _replacement.Copy is not { IsFull: true },
+        SourceStep.FullSyncChunk => _replacement.Copy is not { IsFull: true },
         SourceStep.Commands => payload.Length < 4 * 1024,
-        SourceStep.CopyEnds => false,
+        SourceStep.FullSyncCompleted => false,
         _ => true,
     };
 
     /// <summary>Applies a step (<see cref="SourcePayload"/>).</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
-        (long number, long offset) = SourcePayload.PlaceOf(payload);
-        if (_source is not { Refusal: "" } source || source.Number != number)
+        (long number, long offset) = SourcePayload.PositionOf(payload);
+        if (_source is not { StopReason: "" } source || source.Number != number)
             return; // the entry was proposed for a source that has since been abandoned
 
         ReadOnlySpan<byte> bytes = payload[SourcePayload.HeaderSize..];
         switch (SourcePayload.StepOf(payload))
         {
-            case SourceStep.CopyBegins:
+            case SourceStep.FullSyncStarted:
                 _replacement.BeginCopy();
                 break;
-            case SourceStep.CopyPiece:
+            case SourceStep.FullSyncChunk:
                 _replacement.Copy?.Add(bytes);
                 break;
-            case SourceStep.CopyBreaksOff:
+            case SourceStep.FullSyncAborted:
                 _replacement.DropCopy();
                 break;
-            case SourceStep.CopyEnds when _replacement.Copy is { } copy:
+            case SourceStep.FullSyncCompleted when _replacement.Copy is { } copy:
                 string? refusal = _replacement.Adopt(copy);
                 _replacement.DropCopy();
                 Source = refusal is null
                     ? source with { ReplicationId = Encoding.ASCII.GetString(bytes), Offset = offset, Database = 0 }
-                    : source with { Refusal = refusal };
+                    : source with { StopReason = refusal };
                 break;
             case SourceStep.Commands when offset == source.Offset:
                 Source = _commands.Run(source, bytes);
                 break;
-            case SourceStep.Renamed:
+            case SourceStep.ReplicationIdChanged:
                 Source = source with { ReplicationId = Encoding.ASCII.GetString(bytes) };
                 break;
-            case SourceStep.LeadsBack:
+            case SourceStep.LoopDetected:
                 End();
                 break;
             case SourceStep.Refused:
                 _replacement.DropCopy();
-                Source = source with { Refusal = ByteText.Of(bytes) };
+                Source = source with { StopReason = ByteText.Decode(bytes) };
                 break;
         }
     }
@@ -106,26 +106,26 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
             string numbers = string.Create(
                 CultureInfo.InvariantCulture,
                 $"{source.Number} {source.Port} {source.Offset} {source.Database} {source.ReplicationId}");
-            extras.Add(Field, ByteText.Bytes($"{numbers}\n{source.Host}\n{source.Refusal}"));
+            extras.Add(Field, ByteText.Encode($"{numbers}\n{source.Host}\n{source.StopReason}"));
         }
     }
 
     public void Restore(RdbExtras extras)
     {
         _replacement.DropCopy();
-        Source = extras.Find(Field) is { } bytes ? Read(ByteText.Of(bytes)) : null;
+        Source = extras.Find(Field) is { } bytes ? Read(ByteText.Decode(bytes)) : null;
     }
 
-    private static FollowedSource Read(string text)
+    private static ReplicationSource Read(string text)
     {
         return text.Split('\n', 3) is [var numbers, var host, var refusal]
             && numbers.Split(' ') is [var number, var port, var offset, var database, var replicationId]
-            ? new FollowedSource(Parse(number), host, (int)Parse(port))
+            ? new ReplicationSource(Parse(number), host, (int)Parse(port))
             {
                 Offset = Parse(offset),
                 Database = (int)Parse(database),
                 ReplicationId = replicationId,
-                Refusal = refusal,
+                StopReason = refusal,
             }
             : throw new FormatException($"'{text}' does not say what the cluster follows");
 

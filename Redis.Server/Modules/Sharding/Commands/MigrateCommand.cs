@@ -14,8 +14,8 @@ internal static class MigrateCommand
     public static Command Row { get; } = new LocalCommand(
         "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
         Run,
-        Keys.At(KeyAt, Moved), Keys.BehindRange("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
-    { IsBarredFromMulti = true, ParsesKeys = ParseKeys };
+        Keys.At(KeyAt, Moved), Keys.RangeAfterKeyword("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
+    { IsForbiddenInMulti = true, ParsesKeys = ParseKeys };
 
     /// <summary>With KEYS, the argument for the single key is empty.</summary>
     private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
@@ -98,7 +98,7 @@ internal static class MigrateCommand
                 string? tooLong = args[i + 1].Length > MaxLoginLength ? "username" : args[i + 2].Length > MaxLoginLength
                     ? "password" : null;
                 error = tooLong is null ? null : $"ERR {tooLong} is too long: limited to 255 characters";
-                login = (ByteText.Of(args[i + 1]), ByteText.Of(args[i + 2]));
+                login = (ByteText.Decode(args[i + 1]), ByteText.Decode(args[i + 2]));
                 i += 2;
             }
             else if (args.Is(i, "auth"u8) && left >= 1)

@@ -30,7 +30,7 @@ internal static class ShardCommands
 
     /// <summary>Replies after a read barrier, so that a deposed leader cannot answer from stale state.</summary>
     public static bool Read(ClientConnection client, RespWriter reply, Action<RespWriter> answer) =>
-        !client.Services.Host.Consensus.CatchUp(isCurrent => client.Services.Host.Application.Complete(
+        !client.Services.Host.Consensus.ReadBarrier(isCurrent => client.Services.Host.ApplyLoop.Complete(
             client.Requests, isCurrent ? answer : static late => late.Error(NoLeader)))
         && Fail(reply, NoLeader);
 
@@ -66,7 +66,7 @@ internal static class ShardCommands
             }
             finally
             {
-                client.Services.Host.Application.Complete(client.Requests, answer);
+                client.Services.Host.ApplyLoop.Complete(client.Requests, answer);
             }
         }
     }

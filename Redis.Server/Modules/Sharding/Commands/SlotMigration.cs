@@ -44,7 +44,7 @@ internal static class SlotMigration
         while (true)
         {
             Completion<(List<KeyBatch>, string?)?> found = new();
-            if (!services.Host.Consensus.CatchUp(isCurrent =>
+            if (!services.Host.Consensus.ReadBarrier(isCurrent =>
                 found.SetResult(isCurrent ? Scan() : ([], ShardCommands.NoLeader))))
             {
                 return ([], ShardCommands.NoLeader);

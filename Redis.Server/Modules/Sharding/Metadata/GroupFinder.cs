@@ -77,7 +77,7 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
             using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
             try
             {
-                RespReply reply = await nodeClient.AskAsync(node.Address, ["CLUSTER", "MYID"], timeout.Token)
+                RespReply reply = await nodeClient.CallAsync(node.Address, ["CLUSTER", "MYID"], timeout.Token)
                     .ConfigureAwait(false);
                 if (!reply.IsError && reply.Text.StartsWith(old.Id, StringComparison.Ordinal))
                     return $"it is a copy of shard group {old.Id}, which answers at {node.Address}";

@@ -74,7 +74,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private async Task RunAsync()
     {
         await Platform.Yield();
-        IApplyLoop apply = services.Host.Application;
+        IApplyLoop apply = services.Host.ApplyLoop;
         for (int retry = MinRetryMilliseconds; !_stop.IsCancellationRequested;
             retry = Math.Min(2 * retry, MaxRetryMilliseconds))
         {
@@ -167,7 +167,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private Task OnDigest(RespReply reply, long ticket)
     {
         // Release 0.2.0 sends no digest with raft.external-sharding.
-        GroupDigest digest = reply.IsOfNonLeader ? throw new IOException(reply.Text)
+        GroupDigest digest = reply.IsFromNonLeader ? throw new IOException(reply.Text)
             : reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
         if (digest.Group != group)
             return AdoptSuccessorAsync(digest);
@@ -264,7 +264,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         await Platform.Yield();
         using CancellationTokenSource timeout = Platform.NewTimeout(services.Options.Raft.ProxyResponseTimeout);
         RespReply reply = await client.CallAsync(request, timeout.Token).ConfigureAwait(false);
-        Task handled = await services.Host.Application.RunAsync(() =>
+        Task handled = await services.Host.ApplyLoop.RunAsync(() =>
         {
             Task next = onReply(reply);
             owner.Reconcile();

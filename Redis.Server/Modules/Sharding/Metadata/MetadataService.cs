@@ -44,21 +44,21 @@ internal sealed class MetadataService : IDisposable
     public void Tick()
     {
         if (_state.Table is not null || _messengers.Length > 0 || _waiters.Count > 0)
-            _services.Host.Application.Post(Reconcile);
+            _services.Host.ApplyLoop.Post(Reconcile);
     }
 
     /// <summary>Reacts to the current table and digests.</summary>
     public void Reconcile()
     {
         UpdateMessengers();
-        _state.Messages.Trim(_services.Host.Application.ClusterTime);
+        _state.Messages.Trim(_services.Host.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
         if (_fence != _state.Fence)
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
         _fence = _state.Fence;
         if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
-            _proposal = _services.Sharding.Proposals.RunAsync(entry, _ => _services.Host.Application.Post(Reconcile));
+            _proposal = _services.Sharding.Proposals.RunAsync(entry, _ => _services.Host.ApplyLoop.Post(Reconcile));
     }
 
     /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
@@ -66,7 +66,7 @@ internal sealed class MetadataService : IDisposable
     {
         // A follower cannot ask a leader of release 0.2.0 to wait for it.
         if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
-            || !(IsOrderingSupported || _services.Host.Consensus.IsCurrent))
+            || !(IsOrderingSupported || _services.Host.Consensus.IsUpToDateLeader))
         {
             return false;
         }
@@ -77,9 +77,9 @@ internal sealed class MetadataService : IDisposable
 
         async Task ReplyAsync(byte[] held, MetadataPosition position)
         {
-            string? missing = await (_services.Host.Consensus.IsCurrent ? WaitForAllAsync(position)
+            string? missing = await (_services.Host.Consensus.IsUpToDateLeader ? WaitForAllAsync(position)
                 : AskLeaderToWaitAsync(position)).ConfigureAwait(false);
-            _services.Host.Application.Complete(stream, writer =>
+            _services.Host.ApplyLoop.Complete(stream, writer =>
             {
                 if (missing is null)
                     writer.Raw(held);
@@ -92,7 +92,7 @@ internal sealed class MetadataService : IDisposable
     /// <summary>Waits until all groups have reached a position. Returns null, or the groups that have not.</summary>
     public Task<string?> WaitForAllAsync(MetadataPosition position) => WaitAsync(Timeout, () =>
     {
-        if (!_services.Host.Consensus.IsCurrent)
+        if (!_services.Host.Consensus.IsUpToDateLeader)
             return "the others (the leader has changed)";
 
         // A gossiped change of a group that serves slots is merged into the first epoch.
@@ -105,7 +105,7 @@ internal sealed class MetadataService : IDisposable
     /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Any thread.</summary>
     public async Task<GroupDigest[]> FetchDigestsAsync()
     {
-        IApplyLoop apply = _services.Host.Application;
+        IApplyLoop apply = _services.Host.ApplyLoop;
         Task waiting = await apply.RunAsync(() =>
         {
             UpdateMessengers();
@@ -222,7 +222,7 @@ internal sealed class MetadataService : IDisposable
         try
         {
             using CancellationTokenSource timeout = Platform.NewTimeout(2 * Timeout);
-            RespReply reply = await _services.Host.NodeClient.AskAsync(
+            RespReply reply = await _services.Host.NodeClient.CallAsync(
                 _services.Host.Consensus.LeaderAddress ?? throw new IOException("no leader is known"),
                 ["RAFT.SHARDGROUP", "AWAIT", new ShardWriter().Position(position).ToBase64()], timeout.Token)
                 .ConfigureAwait(false);
@@ -239,7 +239,7 @@ internal sealed class MetadataService : IDisposable
     {
         Waiter waiter = new(obstacle, Platform.TickCount + (long)timeout.TotalMilliseconds);
         _waiters.Add(waiter);
-        _services.Host.Application.Post(Reconcile);
+        _services.Host.ApplyLoop.Post(Reconcile);
         Array.ForEach(_messengers, messenger => messenger.Wake());
         return waiter.Result.Task;
     }
@@ -256,7 +256,7 @@ internal sealed class MetadataService : IDisposable
 
     private void UpdateMessengers()
     {
-        string[] groups = !_isStopped && _services.Host.Consensus.IsCurrent && _state.Table is { } table
+        string[] groups = !_isStopped && _services.Host.Consensus.IsUpToDateLeader && _state.Table is { } table
             ? [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)] : [];
         GroupMessenger[] before = _messengers;
         if (groups.SequenceEqual(before.Select(one => one.Group)))

@@ -35,7 +35,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 
     private IEnumerable<string> AllKeys => context.Users.Names.Select(name => KeyOf(CommonKind.User, name))
         .Concat(Scripts.Libraries.All.Select(library => KeyOf(CommonKind.Library, library.Name)))
-        .Concat(Scripts.Cache.KeptNames.Order(StringComparer.Ordinal).Select(name => KeyOf(CommonKind.Script, name)))
+        .Concat(Scripts.Cache.PinnedDigests.Order(StringComparer.Ordinal).Select(name => KeyOf(CommonKind.Script, name)))
         .Union(_changes.Keys);
 
     public void Changed(CommonKind kind, string name)
@@ -243,7 +243,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
                 break;
             case CommonKind.Script when item.Value is { } text
                 && ScriptHeader.TryRead(text, out ScriptHeader header, out error):
-                Scripts.Cache.Keep(new CachedScript(item.Name, text, header));
+                Scripts.Cache.Pin(new CachedScript(item.Name, text, header));
                 break;
         }
 

@@ -23,7 +23,7 @@ internal sealed class ChunkCommands(CommandContext context)
                     return false;
 
                 CommandArgs args = _parser.Args(commands[..length]);
-                if (context.Table.Named(args) is not { Handler: not null, IsWrite: true } command
+                if (context.Table.Lookup(args) is not { Handler: not null, IsWrite: true } command
                     || !command.Accepts(args.Count) || !IsAbout(key, command, args))
                 {
                     return false;

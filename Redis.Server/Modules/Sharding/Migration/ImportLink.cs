@@ -80,9 +80,9 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
 
             // A node that replaces a member may not have joined yet (NOCLUSTER), so the next one is tried.
             reason = $"ERR RAFT.IMPORT failed: {reply}";
-            if (reply.IsInDoubt)
+            if (reply.IsOutcomeUnknown)
                 isInDoubt = true;
-            else if (!reply.IsOfNonLeader && !reply.Text.StartsWith("NOCLUSTER", StringComparison.Ordinal))
+            else if (!reply.IsFromNonLeader && !reply.Text.StartsWith("NOCLUSTER", StringComparison.Ordinal))
                 return new ImportOutcome(false, isInDoubt, reason);
 
             Dispose();

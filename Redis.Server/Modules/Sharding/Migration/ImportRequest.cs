@@ -70,7 +70,7 @@ internal static class ImportRequest
 
         HashValue copy = (HashValue)hash.Clone();
         for (int i = 0; i < times.Count; i++)
-            copy.SetExpiry(times.NameAt(i), shift.Apply(times.TimeAt(i), HashExpiryCommands.LatestTime));
+            copy.SetExpiry(times.NameAt(i), shift.Apply(times.TimeAt(i), HashExpiryCommands.MaxExpiryTime));
 
         return new RedisValue(copy);
     }

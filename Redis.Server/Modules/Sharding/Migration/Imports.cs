@@ -102,7 +102,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
             return "";
 
         // The earlier chunks were deleted, for example by FLUSHALL. The source must start again.
-        if (context.Version >= GroupVersion.WholeValues && !ValueCommands.IsBeginning(commands)
+        if (context.Version >= GroupVersion.WholeValues && !ValueCommands.IsFirstPiece(commands)
             && context.Keyspace.Peek(key).IsNone)
         {
             return "ERR what had arrived of the value was removed";
@@ -168,7 +168,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         if (imported.Value.IsNone || (imported.Expiry >= 0 && imported.Expiry <= context.Now))
         {
             if (isReplaced)
-                keyspace.Modified(imported.Key, EventClass.Generic, "del"u8);
+                keyspace.SignalModified(imported.Key, EventClass.Generic, "del"u8);
 
             return;
         }
@@ -177,7 +177,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         if (imported.Expiry >= 0)
             keyspace.SetExpiry(imported.Key, imported.Expiry);
 
-        keyspace.Modified(imported.Key, EventClass.Generic, "restore"u8);
+        keyspace.SignalModified(imported.Key, EventClass.Generic, "restore"u8);
     }
 
     private readonly record struct ImportedKey(byte[] Key, RedisValue Value, long Expiry);

@@ -118,7 +118,7 @@ internal sealed class LiveCopy : IDisposable
     private bool Take(CommandArgs args)
     {
         _found.Clear();
-        if (_context.Table.Named(args) is not { } command || !KeyFinder.TryFind(command, args, _found))
+        if (_context.Table.Lookup(args) is not { } command || !KeyFinder.TryFind(command, args, _found))
             return false;
 
         IsBroken |= _found.Count == 0 && command.IsWrite; // FLUSHALL
@@ -131,7 +131,7 @@ internal sealed class LiveCopy : IDisposable
 
         // A command that replaces a string may set an expiry time. The copy could then expire first, and the next
         // command would recreate it.
-        bool tellsExpiry = command.Has(CommandTraits.TellsExpiry);
+        bool tellsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
         IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ChangesPart) && !tellsExpiry);
         if (!tellsExpiry)
         {

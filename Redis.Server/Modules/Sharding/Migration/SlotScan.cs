@@ -44,7 +44,7 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int Fi
                 continue;
 
             int left = slot == first && cursor != 0 ? Math.Min((int)cursor, index.CountOf(slot)) : index.CountOf(slot);
-            foreach (int entry in index.From(slot, left))
+            foreach (int entry in index.EnumerateOldest(slot, left))
             {
                 if (examined++ == size)
                     return CursorOf(slot, left);
@@ -75,7 +75,7 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int Fi
 
     private void Add(int entry)
     {
-        if (!keyspace.IsDueAt(entry))
+        if (!keyspace.IsExpiredAt(entry))
             _found.Add(keyspace.KeyAt(entry).ToArray());
     }
 

@@ -14,7 +14,7 @@ internal sealed class TokenMigration(ClientServices services)
         using ImportLink link = new(services.Host.NodeClient, login: null, services.Options.Raft.ConnectionTimeout);
         using MemoryStream batch = new();
         Queue<ReadOnlyMemory<byte>> blocks =
-            await services.Host.Application.RunAsync(() => services.Databases.Answers.Blocks()).ConfigureAwait(false);
+            await services.Host.ApplyLoop.RunAsync(() => services.Databases.StoredReplies.Blocks()).ConfigureAwait(false);
         while (blocks.TryDequeue(out ReadOnlyMemory<byte> block))
         {
             Collect(block.Span, slots, batch);
@@ -33,7 +33,7 @@ internal sealed class TokenMigration(ClientServices services)
     {
         while (!block.IsEmpty)
         {
-            OnceAnswer answer = OnceAnswers.First(block);
+            StoredReply answer = StoredReplies.First(block);
             foreach ((int first, int last) in slots)
             {
                 if (answer.Slot >= first && answer.Slot <= last)
@@ -54,10 +54,10 @@ internal sealed class TokenMigration(ClientServices services)
         if (failure is not null)
             return failure;
 
-        OnceAnswers.ChangeExpiry(batch.GetBuffer().AsSpan(0, (int)batch.Length), until => shift.Apply(until));
+        StoredReplies.ChangeExpiry(batch.GetBuffer().AsSpan(0, (int)batch.Length), until => shift.Apply(until));
         using RespWriter request = new();
         request.ArrayHeader(2);
-        request.BulkString(AnswersCommand.Row.OwnName);
+        request.BulkString(ImportRepliesCommand.Row.OwnName);
         request.BulkString(batch.GetBuffer().AsSpan(0, (int)batch.Length));
         batch.SetLength(0);
         ImportOutcome outcome =

@@ -24,12 +24,12 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     public bool TryEnter(CommandArgs args, bool isIdle)
     {
         GoesAlone = false;
-        Command? command = client.Commands.Named(args);
+        Command? command = client.Commands.Lookup(args);
         bool isExec = command is not null && TransactionControl.IsExec(command);
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
-        if (!isIdle && client.Requests.Routing.Redirect is { } redirect && redirect.Number > client.Requests.Taken)
+        if (!isIdle && client.Requests.Routing.Redirect is { } redirect && redirect.Number > client.Requests.LastAnswered)
             return false;
 
         if (shards.Table is not { } table)

@@ -33,7 +33,7 @@ internal sealed class CrossGroupRequests(CommandTable table, Func<bool> isOutOfM
         }
 
         ReadOnlyMemory<byte> updated =
-            LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.Keep(rest, payload));
+            LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.AsMemory(rest, payload));
         payload = isAsking ? AskingPayload.Wrap(updated.Span) : updated;
         return true;
     }

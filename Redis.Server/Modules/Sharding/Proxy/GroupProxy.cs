@@ -38,7 +38,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     public void Submit(RequestStream stream, ProxyLink link)
     {
         bool hasReady = false;
-        for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+        for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
         {
             ClientRequest request = stream[number];
             if (request.Kind is RequestKind.Read or RequestKind.Write)
@@ -54,7 +54,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
 
         lock (_lock)
         {
-            for (long number = stream.Added + 1; number <= stream.LastStaged; number++)
+            for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
             {
                 ClientRequest request = stream[number];
                 if (request.State == RequestState.Relayed)

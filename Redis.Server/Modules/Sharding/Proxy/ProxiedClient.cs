@@ -40,10 +40,10 @@ internal sealed class ProxiedClient : IRequester
     public ISubscriber? Subscriber => null;
 
     public void Respond(RespWriter reply) =>
-        ProxyCodec.WriteReply(Requests.Output, _session, Requests.Taken + 1, reply);
+        ProxyCodec.WriteReply(Requests.Output, _session, Requests.LastAnswered + 1, reply);
 
     public bool MayReceive(long bytes) =>
-        Requests.Output.Waiting + bytes <= Services.Options.OutputBufferLimits.Normal.MostAtOnce;
+        Requests.Output.QueuedBytes + bytes <= Services.Options.OutputBufferLimits.Normal.EffectiveHardLimit;
 
     /// <summary>Replies with an error instead of disconnecting, because other clients share the connection.</summary>
     public void CutOff(bool lacksMemory)
@@ -78,15 +78,15 @@ internal sealed class ProxiedClient : IRequester
     }
 
     /// <summary>Never called, because this node is the leader.</summary>
-    public void LoseLeader()
+    public void OnGroupUnreachable()
     {
     }
 
-    public void Answered()
+    public void OnAnswered()
     {
     }
 
     /// <summary>Logs the denial here, because the client's node only sees an error reply.</summary>
-    public void Denied(AclReason reason, AclContext context, string what) => Services.AclLog.Add(
+    public void OnDenied(AclReason reason, AclContext context, string what) => Services.AclLog.Add(
         new AclLogEntry(reason, context, what, UserName, $"addr={Address} name={Name} user={UserName}"));
 }

@@ -25,7 +25,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     private readonly UserHeaders _userHeaders = new(services);
     private readonly List<ProxiedRequest> _requests = [];
 
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         ProxyFrame kind = ProxyCodec.KindOf(frame);
         switch (kind)
@@ -48,8 +48,8 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
     /// <summary>Backpressure: stops reading while too many replies are unsent or too many writes are pending.</summary>
     public ValueTask ReadyAsync() =>
-        new(_output.Waiting > Responder.MaxUnsentBytes
-            ? _output.EmptiedAsync() : services.Host.Consensus.Intake.RoomAsync());
+        new(_output.QueuedBytes > Responder.MaxUnsentBytes
+            ? _output.WaitUntilEmptyAsync() : services.Host.Consensus.Backpressure.WaitForCapacityAsync());
 
     public void Disconnected(int from)
     {
@@ -96,7 +96,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         if (!_unverifiedLogins.TryGetValue(session, out RemoteLogin? login))
             return null;
 
-        string? refusal = login.Refusal(services.Users, isOfCluster: _crossGroup is null);
+        string? refusal = login.Validate(services.Users, isSameCluster: _crossGroup is null);
         if (refusal is null)
         {
             _unverifiedLogins.Remove(session);
@@ -148,7 +148,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
                 break;
             case ProxyNote.TimeOut or ProxyNote.Unblock:
                 UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
-                services.Host.Application.Post(() => services.Host.Application.Unblock(client.Requests, reason));
+                services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unblock(client.Requests, reason));
                 break;
             default:
                 throw new FormatException($"A note of kind {(byte)note} on a proxy connection.");
@@ -157,9 +157,9 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
     private void End(RequestStream stream)
     {
-        stream.HasEnded = true;
+        stream.HasInputEnded = true;
         Unwatch(stream);
-        services.Host.Application.Post(() => services.Host.Application.Unblock(stream, UnblockReason.Disconnected));
+        services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unblock(stream, UnblockReason.Disconnected));
     }
 
     private void Unwatch(RequestStream stream)
@@ -167,7 +167,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         if (stream.Watches is { } watches)
         {
             stream.Watches = null;
-            services.Host.Application.Post(() => services.Host.Application.Unwatch(watches));
+            services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unwatch(watches));
         }
     }
 }

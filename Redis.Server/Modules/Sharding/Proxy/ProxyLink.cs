@@ -21,7 +21,7 @@ internal sealed class ProxyLink : IPeerReceiver
     private readonly IApplyLoop _application;
     private readonly ProxyCounters _counters;
     private readonly GroupProxy _owner;
-    private readonly DialledTransport _transport;
+    private readonly PendingConnection _transport;
     private readonly SendQueue _output;
     private readonly List<ProxiedRequest> _sending = [];
     private readonly Dictionary<RequestStream, ProxySession> _byClient = [];
@@ -36,7 +36,7 @@ internal sealed class ProxyLink : IPeerReceiver
         _application = application;
         _counters = counters;
         _owner = owner;
-        _transport = new DialledTransport(dialled);
+        _transport = new PendingConnection(dialled);
         _output = new SendQueue(_transport, _ => _transport.Close());
         _ = _transport.ReceiveFramesAsync(leader.Id, this, logger);
     }
@@ -46,9 +46,9 @@ internal sealed class ProxyLink : IPeerReceiver
     public bool IsBroken => Volatile.Read(ref _isBroken);
 
     /// <summary>The bytes that wait to be sent.</summary>
-    public long Waiting => _output.Waiting;
+    public long Waiting => _output.QueuedBytes;
 
-    public Task EmptiedAsync() => _output.EmptiedAsync();
+    public Task EmptiedAsync() => _output.WaitUntilEmptyAsync();
 
     public void Flush() => _output.Flush();
 
@@ -57,12 +57,12 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         lock (_lock)
         {
-            _counters.Asked(candidates.Length);
+            _counters.OnSent(candidates.Length);
             if (_isBroken)
             {
                 foreach (ref readonly ProxyCandidate candidate in candidates)
                 {
-                    _counters.NotSent();
+                    _counters.OnSendFailed();
                     _application.Add(Work.Resolve(stream, candidate.InStream, NotProxied));
                 }
 
@@ -74,9 +74,9 @@ internal sealed class ProxyLink : IPeerReceiver
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
                 // The other group can decide a transaction only if this session has carried all its WATCH commands.
-                if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasFailed))
+                if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasUnconfirmedWatch))
                 {
-                    _counters.Answered();
+                    _counters.OnReplied();
                     _application.Add(Work.Resolve(stream, candidate.InStream, stream.NullReply));
                     continue;
                 }
@@ -164,7 +164,7 @@ internal sealed class ProxyLink : IPeerReceiver
         _transport.Close();
     }
 
-    void IPeerReceiver.Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameScratch scratch)
+    void IPeerReceiver.Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         ProxyFrame kind = ProxyCodec.KindOf(frame);
         if (kind != ProxyFrame.Reply)
@@ -185,7 +185,7 @@ internal sealed class ProxyLink : IPeerReceiver
             }
 
             session.Calls.Dequeue();
-            _counters.Answered();
+            _counters.OnReplied();
             _application.Add(
                 Work.Resolve(session.Stream, call.InStream, scratch.MayKeepFrame ? reply : reply.ToArray()));
             session.IsOver |= SlotRefusal.IsOfNode(reply.Span);
@@ -220,12 +220,12 @@ internal sealed class ProxyLink : IPeerReceiver
         lock (_lock)
         {
             _isBroken = true;
-            byte[] reply = _transport.TryForgo() ? NotProxied : NoReply;
-            bool isInDoubt = !_transport.WasTurnedAway && reply != NotProxied;
+            byte[] reply = _transport.TryAbandon() ? NotProxied : NoReply;
+            bool isInDoubt = !_transport.WasRefused && reply != NotProxied;
             foreach (ProxySession session in _byId.Values)
             {
                 if (isInDoubt && session.Calls.Count > 0)
-                    _application.Add(Work.Run(session.Stream.Client.LoseLeader));
+                    _application.Add(Work.Run(session.Stream.Client.OnGroupUnreachable));
 
                 FailAll(session, reply);
             }
@@ -240,9 +240,9 @@ internal sealed class ProxyLink : IPeerReceiver
         while (session.Calls.TryDequeue(out ProxiedCall call))
         {
             if (reply == NotProxied)
-                _counters.NotSent();
+                _counters.OnSendFailed();
             else
-                _counters.NotAnswered();
+                _counters.OnReplyLost();
 
             _application.Add(Work.Resolve(session.Stream, call.InStream, reply));
         }

@@ -17,7 +17,7 @@ internal readonly record struct ProxyCandidate(
         ProxyTraits traits = request.Kind == RequestKind.Write ? ProxyTraits.Writes : ProxyTraits.None;
         return new ProxyCandidate(
             request.Watches is null ? traits : traits | ProxyTraits.EndsWatch,
-            Envelope.Keep(Envelope.WithoutLogHeaders(request.Payload.Span), request.Payload),
+            Envelope.AsMemory(Envelope.WithoutLogHeaders(request.Payload.Span), request.Payload),
             request.Number,
             request.MayBlock,
             request.Command?.Has(CommandTraits.Watches) == true ? stream.Watches : null,
@@ -69,7 +69,7 @@ internal sealed class ProxySession(long id, RequestStream stream)
     public ProxyTraits Watch(WatchSet watches)
     {
         bool begins = watches.Count == 0 && !watches.IsDirty;
-        watches.MakeDirty();
+        watches.MarkDirty();
         if (begins)
             _watched = watches;
 

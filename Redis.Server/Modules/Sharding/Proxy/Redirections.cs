@@ -101,13 +101,13 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         link.Send(stream, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
             watches ? stream.Watches : null, head.Watches)]);
         link.Flush();
-        if (stream.HasEnded)
+        if (stream.HasInputEnded)
             link.Notify(stream, ProxyNote.End); // the disconnection was reported before this session existed
     }
 
     private void Refuse(RequestStream stream, byte[] reply)
     {
-        application.Add(Work.Resolve(stream, stream.Taken + 1, reply));
+        application.Add(Work.Resolve(stream, stream.LastAnswered + 1, reply));
         application.Signal();
     }
 }

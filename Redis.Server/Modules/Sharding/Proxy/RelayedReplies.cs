@@ -17,8 +17,8 @@ internal sealed class RelayedReplies(CommandContext context)
             stream.Watches?.OnWatchConfirmed();
 
         // A blocking command answers null when its client has left.
-        if (stream.HasEnded && request.MayBlock && remote.SequenceEqual(stream.NullReply))
-            stream.HasLeftWaiting = true;
+        if (stream.HasInputEnded && request.MayBlock && remote.SequenceEqual(stream.NullReply))
+            stream.HasLeftWhileBlocked = true;
 
         if (request.Command is null && stream.LocalParts is { } local)
             WriteTransaction(stream, local.Parts, remote, reply);
@@ -34,9 +34,9 @@ internal sealed class RelayedReplies(CommandContext context)
     /// here only if it has succeeded there.
     /// </summary>
     private void WriteTransaction(
-        RequestStream stream, IReadOnlyList<LocalPart> parts, ReadOnlySpan<byte> remote, RespWriter reply)
+        RequestStream stream, IReadOnlyList<QueuedLocalCommand> parts, ReadOnlySpan<byte> remote, RespWriter reply)
     {
-        if (ReplyLength.OfArrayHead(remote) is not (int line, int items))
+        if (ReplyLength.ParseArrayHeader(remote) is not (int line, int items))
         {
             reply.Raw(remote); // the transaction did not run
             return;
@@ -49,7 +49,7 @@ internal sealed class RelayedReplies(CommandContext context)
         {
             int length = ReplyLength.Of(remote);
             bool isLocal = next < parts.Count && parts[next].Position == position;
-            LocalPart part = isLocal ? parts[next++] : default;
+            QueuedLocalCommand part = isLocal ? parts[next++] : default;
             if (isLocal && (part.Command.Handler is null || remote[0] == '+'))
             {
                 _parser.Parse(part.Frame, out _);

@@ -50,7 +50,7 @@ internal sealed class ShardState : ISnapshotPart
         Coordination = new Coordination(context, this);
         context.Common = Items = new SharedItems(context, this);
         Messages = new PublishedMessages(context);
-        context.Channels.Beyond = OnPublished;
+        context.Channels.ForwardToOtherGroups = OnPublished;
     }
 
     /// <summary>Raised when there is something to send to the other groups.</summary>
@@ -294,7 +294,7 @@ internal sealed class ShardState : ISnapshotPart
     private string SetTable(ShardTable next, bool isRemote = false)
     {
         ShardTable? before = _table;
-        if (!next.IsTrivial && _context.IsCopy)
+        if (!next.IsTrivial && _context.IsReplica)
             return "ERR the cluster follows a Redis, which has all slots: end that with REPLICAOF NO ONE";
 
         if (!next.IsTrivial && HasOtherDatabases())
@@ -378,7 +378,7 @@ internal sealed class ShardState : ISnapshotPart
         foreach (int slot in Enumerable.Range(0, KeySlot.Count).Where(isOutdated))
         {
             index.Complete();
-            entries.AddRange(index.Of(slot));
+            entries.AddRange(index.KeysOf(slot));
         }
 
         // Removing a key moves the last one into its place, so all replicas remove in descending order.
@@ -421,13 +421,13 @@ internal sealed class ShardState : ISnapshotPart
     private void RemoveKey(byte[] key)
     {
         if (Keyspace.Remove(key))
-            Keyspace.Modified(key, EventClass.Generic, "del"u8);
+            Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
     }
 
     /// <summary>Ends the waits for keys that are now served by another group.</summary>
     private void RedirectBlockedClients()
     {
         if (_table is not null)
-            _context.Waiting.EndWhere(Guard.RefusalOf);
+            _context.Waiting.FailWhere(Guard.RefusalOf);
     }
 }

@@ -92,7 +92,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         while (!frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             CommandArgs args = _parser.Args(frames[..length]);
-            if (context.Table.Named(args) is { } command && command.Accepts(args.Count)
+            if (context.Table.Lookup(args) is { } command && command.Accepts(args.Count)
                 && (command.Handler is not null || command.Has(CommandTraits.EndsTransaction)))
             {
                 Add(command, args);
@@ -112,7 +112,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         _parser.Parse(client.Frame, out _);
         CommandArgs args = _parser.Args(client.Frame);
         Reset(isAsking: true); // a command that was admitted to an importing slot keeps waiting
-        Add(context.Table.Named(args)!, args);
+        Add(context.Table.Lookup(args)!, args);
         return Refusal();
     }
 
@@ -253,7 +253,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private static bool IsScriptLoad(Command command) => command is { IsForAllGroups: true, FullName: "script|load" };
 
-    private static string Plain(string address) => HostPort.Plain(address);
+    private static string Plain(string address) => HostPort.WithoutBrackets(address);
 
     private bool IsPresent(ReadOnlySpan<byte> key) => !context.Keyspace.Peek(key).IsNone || state.Moving.Includes(key);
 

@@ -1,7 +1,0 @@
-namespace Raft.Core.Tests.Harness;
-
-/// <summary>An event at a known simulated time: one step of the simulation.</summary>
-internal abstract class Happening
-{
-    public abstract void Happen();
-}

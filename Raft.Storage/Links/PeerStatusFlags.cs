@@ -1,0 +1,16 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// The status that a follower reports with each append reply. The values are part of the wire format.
+/// </summary>
+[Flags]
+internal enum PeerStatusFlags : long
+{
+    None = 0,
+
+    /// <summary>The node's disk is full.</summary>
+    DiskIsFull = 1,
+
+    /// <summary>The node is saving a snapshot, or asks for permission to.</summary>
+    WantsToSave = 2,
+}

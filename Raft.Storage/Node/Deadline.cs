@@ -1,0 +1,45 @@
+namespace Raft.Storage;
+
+/// <summary>
+/// The deadline of an administrative call. Expiry is reported as false; cancellation by the caller throws.
+/// </summary>
+internal sealed class Deadline : IDisposable
+{
+    private readonly CancellationToken _caller;
+    private readonly CancellationTokenSource _timeout;
+    private readonly CancellationTokenSource _limit;
+
+    /// <param name="options">The timeout and the clock.</param>
+    /// <param name="caller">The caller's cancellation token.</param>
+    public Deadline(RaftNodeOptions options, CancellationToken caller)
+    {
+        caller.ThrowIfCancellationRequested();
+        _caller = caller;
+        _timeout = new CancellationTokenSource(options.Timeout, options.TimeProvider);
+        _limit = CancellationTokenSource.CreateLinkedTokenSource(caller, _timeout.Token);
+    }
+
+    /// <summary>Runs an operation; false if the deadline passes first.</summary>
+    public async Task<bool> WaitAsync(Func<CancellationToken, Task> work)
+    {
+        try
+        {
+            await work(_limit.Token).ConfigureAwait(false);
+            return true;
+        }
+        catch (OperationCanceledException) when (_limit.IsCancellationRequested)
+        {
+            _caller.ThrowIfCancellationRequested();
+            return false;
+        }
+    }
+
+    /// <summary>Waits before the next attempt; false if the deadline passes first.</summary>
+    public Task<bool> DelayAsync(TimeSpan pause) => WaitAsync(limit => Task.Delay(pause, limit));
+
+    public void Dispose()
+    {
+        _limit.Dispose();
+        _timeout.Dispose();
+    }
+}

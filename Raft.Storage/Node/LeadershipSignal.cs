@@ -1,0 +1,49 @@
+namespace Raft.Storage;
+
+/// <summary>Signals to a program when its node becomes the leader, and when that ends. Thread-safe.</summary>
+internal sealed class LeadershipSignal : IDisposable
+{
+    private readonly Lock _lock = new();
+    private TaskCompletionSource<RaftLeadership> _next = New();
+    private CancellationTokenSource? _end;
+    private long _term;
+
+    /// <summary>Completes when this node becomes the leader. It is complete while the node leads.</summary>
+    public Task<RaftLeadership> Leadership
+    {
+        get
+        {
+            lock (_lock)
+                return _next.Task;
+        }
+    }
+
+    /// <summary>Records the term in which this node leads; 0 if it does not.</summary>
+    public void Update(long term)
+    {
+        lock (_lock)
+        {
+            if (term == _term)
+                return;
+
+            _term = term;
+            if (_end is { } end)
+            {
+                _ = end.CancelAsync(); // its callbacks may be slow, and the caller may hold locks
+                _end = null;
+                _next = New();
+            }
+
+            if (term != 0)
+            {
+                _end = new CancellationTokenSource();
+                _next.SetResult(new RaftLeadership(term, _end.Token));
+            }
+        }
+    }
+
+    /// <summary>Ends the leadership, because the node has stopped.</summary>
+    public void Dispose() => Update(0);
+
+    private static TaskCompletionSource<RaftLeadership> New() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+}

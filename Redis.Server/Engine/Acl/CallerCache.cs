@@ -1,0 +1,80 @@
+namespace Redis.Server.Engine;
+
+/// <summary>The user on whose behalf a command runs.</summary>
+/// <param name="Name">The user name; null in entries written for members of release 0.1.0.</param>
+/// <param name="Rights">The user's permissions when the request was received.</param>
+/// <param name="Context">Supplies the group version, which determines which arguments are keys.</param>
+internal sealed record Caller(string? Name, AclRights Rights, CommandContext Context) : ICaller
+{
+    public ulong NameHash { get; } = SipHash.Hash(AclText.Bytes(Name ?? ""));
+
+    public bool CanRun(Command command, CommandArgs args) => !Rights.Check(command, args, Context.Version).IsDenied;
+
+    public bool CanReadAnyKey(Command command, CommandArgs args) =>
+        Rights.AllowsReadingAnyKey(command, args, Context.Version);
+
+    public string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? witness)
+    {
+        AclDenial denial = Rights.Check(command, args, Context.Version);
+        if (!denial.IsDenied)
+            return null;
+
+        (witness as IDenialObserver)?.OnDenied(denial.Reason, AclContext.Lua, denial.Object(command, args));
+        return Name is not null ? denial.ReplyInScript(Name, command) : denial.LegacyReplyInScript();
+    }
+}
+
+/// <summary>
+/// Parses and caches the caller permissions embedded in log entries. Scripts and SORT check permissions while they are
+/// applied. Embedding the permissions gives every node the same result, even if each has its own aclfile. Apply thread
+/// only.
+/// </summary>
+internal sealed class CallerCache(CommandContext context)
+{
+    private const int MaxCached = 1000;
+    private const string NamePrefix = "user ";
+
+    private readonly AclRules _rules = new(context.Table, newSeeAllChannels: false);
+    private readonly Dictionary<string, Caller> _known = new(StringComparer.Ordinal);
+    private byte[] _lastText = [];
+    private Caller? _last;
+
+    /// <summary>
+    /// Serializes a caller for a log entry: "user NAME RULES", or only the rules if the group has older members.
+    /// </summary>
+    public static byte[] TextOf(AclUser user, int groupVersion)
+    {
+        byte[] rules = user.Rights.RulesBytes();
+        return groupVersion >= GroupVersion.CallerNames
+            ? [.. AclText.Bytes($"{NamePrefix}{user.Name} "), .. rules] : rules;
+    }
+
+    public Caller Parse(ReadOnlySpan<byte> text)
+    {
+        if (_last is null || !text.SequenceEqual(_lastText))
+        {
+            string shown = AclText.Of(text);
+            if (!_known.TryGetValue(shown, out Caller? caller))
+            {
+                caller = Read(shown);
+                if (_known.Count == MaxCached)
+                    _known.Clear();
+
+                _known.Add(shown, caller);
+            }
+
+            (_lastText, _last) = (text.ToArray(), caller);
+        }
+
+        return _last;
+    }
+
+    private Caller Read(string text)
+    {
+        if (!text.StartsWith(NamePrefix, StringComparison.Ordinal))
+            return new Caller(null, _rules.Parse(text), context);
+
+        int end = text.IndexOf(' ', NamePrefix.Length); // user names contain no spaces
+        return new Caller(text[NamePrefix.Length..end], _rules.Parse(text[(end + 1)..]), context);
+    }
+}

@@ -1,0 +1,197 @@
+using System.Collections.Immutable;
+using System.Globalization;
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The replicated users: those changed by ACL SETUSER and DELUSER through the log. They are identical on all nodes and
+/// saved in snapshots. Deleting a user that nodes also configure locally leaves a tombstone, which hides the local
+/// user.
+/// </summary>
+/// <param name="table">The command table that permissions refer to.</param>
+/// <param name="changed">Called on the apply thread with the name of each changed user.</param>
+internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed) : ISnapshotPart
+{
+    private const string Field = "raft-users";
+    private const string RevisionField = "raft-users-revision";
+    private const string LockedAtField = "raft-users-locked-at";
+
+    // Immutable, because network threads read it while the apply thread replaces it.
+    private volatile ImmutableSortedDictionary<string, SharedUser> _users =
+        ImmutableSortedDictionary.Create<string, SharedUser>(StringComparer.Ordinal);
+
+    private long _revision;
+
+    // The cluster time at which the default user began to require authentication; 0 while it requires none.
+    private long _lockedAt;
+
+    public bool IsUserData => true;
+
+    /// <summary>The time of the entry that is being applied.</summary>
+    public Func<long> EntryTime { get; set; } = static () => 0;
+
+    /// <summary>
+    /// The number of changes since the group reached <see cref="GroupVersion.OrderedRights"/>. It is incremented after
+    /// the new rights are published, so rights read after the revision are at least that recent. Thread-safe.
+    /// </summary>
+    public long Revision
+    {
+        get => Volatile.Read(ref _revision);
+        set => Volatile.Write(ref _revision, value);
+    }
+
+    /// <summary>
+    /// Whether a connection admitted without a password at <paramref name="admittedAt"/> (leader's clock) must be
+    /// rejected, because a password was already required and its node had not yet applied that change. Earlier
+    /// connections stay authenticated, as in Redis. Thread-safe.
+    /// </summary>
+    public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
+
+    /// <summary>The time of the entry since which the default user needs a password; 0 if it does not.</summary>
+    public long LockedAt => Volatile.Read(ref _lockedAt);
+
+    /// <summary>
+    /// Resets the counters when the group reaches <see cref="GroupVersion.OrderedRights"/>, so that all members agree
+    /// on them.
+    /// </summary>
+    public void ResetRevision()
+    {
+        Volatile.Write(ref _lockedAt, 0);
+        Revision = 0;
+    }
+
+    /// <summary>
+    /// Looks up a replicated user. For a deleted user, returns true with null <paramref name="rights"/>.
+    /// </summary>
+    public bool TryFind(string name, out AclRights? rights)
+    {
+        bool found = _users.TryGetValue(name, out SharedUser? user);
+        rights = user?.Rights;
+        return found;
+    }
+
+    /// <summary>The names of all replicated users, including tombstones.</summary>
+    public IReadOnlyList<string> Names => [.. _users.Keys];
+
+    /// <summary>Applies a user received from another shard group. Null rules mean that the user was deleted.</summary>
+    public void Adopt(string name, string? rules)
+    {
+        // Nodes of either group may configure a local user of this name, so assume that one must be hidden.
+        if (rules is null)
+            Delete(name, isLocal: true);
+        else
+            Set(name, new AclRules(table, newSeeAllChannels: false).Parse(rules), wasLocal: true);
+    }
+
+    /// <summary>Removes a user or its tombstone, so that a locally configured user of that name applies again.</summary>
+    public void Forget(string name)
+    {
+        _users = _users.Remove(name);
+        changed(name);
+        CountChange();
+    }
+
+    /// <summary>Creates or replaces a replicated user.</summary>
+    /// <param name="name">The user name.</param>
+    /// <param name="rights">The new rights.</param>
+    /// <param name="wasLocal">Whether the user derives from a locally configured user, which it now hides.</param>
+    public void Set(string name, AclRights rights, bool wasLocal)
+    {
+        bool hidesOwn = wasLocal || (_users.TryGetValue(name, out SharedUser? known) && known.HidesLocal);
+        _users = _users.SetItem(name, new SharedUser(rights, hidesOwn));
+
+        changed(name);
+        CountChange();
+    }
+
+    /// <summary>Deletes a user. Returns false if it does not exist.</summary>
+    /// <param name="name">The user name.</param>
+    /// <param name="isLocal">Whether nodes configure a local user of this name, so that a tombstone is needed.</param>
+    public bool Delete(string name, bool isLocal)
+    {
+        bool known = _users.TryGetValue(name, out SharedUser? user);
+        if (known ? user!.Rights is null : !isLocal)
+            return false;
+
+        _users = isLocal || user!.HidesLocal ? _users.SetItem(name, new SharedUser(null, true)) : _users.Remove(name);
+
+        changed(name);
+        CountChange();
+        return true;
+    }
+
+    /// <summary>
+    /// Writes one line per user: the name, a marker (+ exists, = exists and hides a local user, - deleted) and the
+    /// rules.
+    /// </summary>
+    public void Save(RdbExtras extras)
+    {
+        SaveForDigest(extras);
+        if (Revision > 0)
+            extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
+
+        if (_lockedAt > 0)
+            extras.Add(LockedAtField, AclText.Bytes(_lockedAt.ToString(CultureInfo.InvariantCulture)));
+    }
+
+    /// <summary>Snapshots of release 0.2.0 lack the other fields, so upgraded members may differ in them.</summary>
+    public void SaveForDigest(RdbExtras extras)
+    {
+        StringBuilder text = new();
+        foreach ((string name, SharedUser user) in _users)
+        {
+            char mark = user.Rights is null ? '-' : user.HidesLocal ? '=' : '+';
+            text.Append(name).Append(' ').Append(mark).Append(' ');
+            text.Append(user.Rights is { } rights ? AclText.Rules(rights) : "").Append('\n');
+        }
+
+        if (text.Length > 0)
+            extras.Add(Field, AclText.Bytes(text.ToString()));
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        Replace(extras);
+        Volatile.Write(ref _lockedAt, Number(LockedAtField));
+        Revision = Number(RevisionField);
+
+        long Number(string name) => extras.Find(name) is { } text ? long.Parse(text, CultureInfo.InvariantCulture) : 0;
+    }
+
+    public void RestoreBackup(RdbExtras extras)
+    {
+        Replace(extras);
+        CountChange();
+    }
+
+    private void CountChange()
+    {
+        bool isLocked = TryFind(AclUser.DefaultName, out AclRights? rights)
+            && rights is { NeedsNoPassword: false } or { IsEnabled: false };
+        Volatile.Write(ref _lockedAt, !isLocked ? 0 : _lockedAt > 0 ? _lockedAt : EntryTime());
+        Revision++;
+    }
+
+    private void Replace(RdbExtras extras)
+    {
+        AclRules rules = new(table, newSeeAllChannels: false);
+        HashSet<string> names = [.. _users.Keys];
+        ImmutableSortedDictionary<string, SharedUser>.Builder users = _users.Clear().ToBuilder();
+        foreach (string line in AclText.Of(extras.Find(Field) ?? [])
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries))
+        {
+            string[] parts = line.Split(' ', 3);
+            users[parts[0]] = new SharedUser(parts[1] == "-" ? null : rules.Parse(parts[2]), parts[1] != "+");
+            names.Add(parts[0]);
+        }
+
+        _users = users.ToImmutable();
+        foreach (string name in names)
+            changed(name);
+    }
+
+    /// <param name="Rights">Null for a tombstone.</param>
+    /// <param name="HidesLocal">Whether nodes may configure a local user of the same name.</param>
+    private sealed record SharedUser(AclRights? Rights, bool HidesLocal);
+}

@@ -1,0 +1,43 @@
+using System.Runtime.CompilerServices;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// State that other code attaches to an object such as a <see cref="CommandContext"/>, one instance per type. The owner
+/// need not know these types; their users declare extension properties for them.
+/// </summary>
+internal sealed class AttachedParts<TOwner>(TOwner owner)
+{
+    private object?[] _parts = new object?[16];
+
+    /// <summary>Returns the instance of a type, and creates it on first use.</summary>
+    public T Get<T>(Func<TOwner, T> create)
+        where T : class
+    {
+        int place = Place<T>.Index;
+        return place < _parts.Length && _parts[place] is { } part ? Unsafe.As<T>(part) : Add(place, create(owner));
+    }
+
+    private T Add<T>(int place, T part)
+        where T : class
+    {
+        if (place >= _parts.Length)
+            Array.Resize(ref _parts, 2 * place);
+
+        _parts[place] = part;
+        return part;
+    }
+
+    private static class Place<T>
+    {
+        public static readonly int Index = PartTypes.Next();
+    }
+}
+
+/// <summary>Assigns each type an index into the array of parts.</summary>
+internal static class PartTypes
+{
+    private static int _types;
+
+    public static int Next() => Interlocked.Increment(ref _types) - 1;
+}

@@ -1,0 +1,273 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Why a blocked client is unblocked without being served.</summary>
+internal enum UnblockReason : byte
+{
+    /// <summary>CLIENT UNBLOCK … TIMEOUT: replies as if the timeout had expired.</summary>
+    TimedOut = 0,
+
+    /// <summary>CLIENT UNBLOCK … ERROR.</summary>
+    Error = 1,
+
+    /// <summary>The client has disconnected.</summary>
+    Disconnected = 2,
+
+    /// <summary>
+    /// The user lost permission. The client stays blocked, and gets an error when it would be served.
+    /// </summary>
+    Refused = 3,
+}
+
+/// <summary>Implements blocking commands (BLPOP, XREAD BLOCK, …) in the replicated state machine.</summary>
+/// <remarks>
+/// <para>
+/// Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or they
+/// would diverge. Waiters are therefore replicated state, identified by the entry that blocked, and their deadlines are
+/// in cluster time.
+/// </para>
+/// <para>
+/// A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/> times out
+/// expired waiters. After it, <see cref="EndEntry"/> runs the waiters of keys that became ready, in arrival order.
+/// </para>
+/// <para>
+/// Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended until their node
+/// confirms them (<see cref="BeginTerm"/>), so that an element is not popped for a client that left while there was no
+/// leader.
+/// </para>
+/// </remarks>
+internal sealed class BlockingCommands
+{
+    private readonly CommandContext _context;
+    private readonly BlockedClients _clients;
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private byte[]? _servedKey;
+
+    public BlockingCommands(CommandContext context)
+    {
+        _context = context;
+        _clients = context.Databases.Blocked;
+    }
+
+    /// <summary>
+    /// Delivers deferred replies. If null, no command blocks. It must be set on all replicas or on none.
+    /// </summary>
+    public IWaiterReplies? Replies { get; set; }
+
+    /// <summary>The session id of the node that proposed the current entry; 0 if unknown.</summary>
+    public long SessionId { get; set; }
+
+    /// <summary>The original deadline of a resumed command; 0 to use the command's own timeout.</summary>
+    public long ResumedDeadline { get; set; }
+
+    /// <summary>Whether the last command blocked. Its reply will be delivered through <see cref="Replies"/>.</summary>
+    public bool IsWaiting { get; private set; }
+
+    /// <summary>Whether a blocked command is being run again.</summary>
+    public bool IsServing => _servedKey != null;
+
+    /// <summary>
+    /// Whether the current command may pop from <paramref name="key"/>. As in Redis 7.2, any key is allowed. While the
+    /// group has members of release 0.1.0, a blocked command may pop only from the key that became ready.
+    /// </summary>
+    public bool MayTake(ReadOnlySpan<byte> key) => _servedKey == null
+        || _context.Version >= GroupVersion.FirstKeyOfWaiters || key.SequenceEqual(_servedKey);
+
+    /// <summary>
+    /// Blocks the current command. Returns false inside MULTI and scripts, where the caller must reply as on a timeout.
+    /// </summary>
+    public bool TryWait(
+        CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, bool movesOn = false,
+        byte[]? frame = null)
+    {
+        if (_context.IsInTransaction || Replies == null)
+            return false;
+        IsWaiting = true;
+        if (IsServing)
+            return true;
+        byte[][] keys = new byte[keyCount][];
+        for (int i = 0; i < keyCount; i++)
+            keys[i] = args[firstKey + i].ToArray();
+        _clients.Add(
+            new BlockedClient(_context.Entry, ResumedDeadline != 0 ? ResumedDeadline : deadline, type, keys,
+                frame ?? FrameRewriting.Of(args), _context.Keyspace.Number)
+            { WritesSecondKey = movesOn, IncarnationId = SessionId });
+        return true;
+    }
+
+    /// <summary>
+    /// Called before each entry: times out expired waiters, and wakes those that can now claim stream entries.
+    /// </summary>
+    public void BeginEntry()
+    {
+        IsWaiting = false;
+        while (_clients.NextTimedOut(_context.Now) is { } due)
+        {
+            _context.Once.OnWaitTimedOut(due);
+            End(due, static reply => reply.NullArray());
+        }
+
+        foreach (BlockedClient client in _clients.GetWaitersToWake(_context.Now))
+        {
+            _parser.Parse(client.Frame, out _);
+            long next = StreamClaimWait.NextTime(_context, _parser.Args(client.Frame), client.Database,
+                out ReadOnlySpan<byte> key);
+            if (!key.IsEmpty)
+                _clients.SignalKeyAsReady(client.Database, key);
+            _clients.WakeLater(client, next);
+        }
+    }
+
+    /// <summary>
+    /// Called after each entry: serves the waiters of ready keys, including keys that become ready while serving.
+    /// </summary>
+    public void EndEntry()
+    {
+        if (!_clients.HasReady)
+            return;
+        bool isWaiting = IsWaiting;
+        int database = _context.Keyspace.Number;
+        RespWriter reply = _context.Reply;
+        while (_clients.TryTakeReady(out byte[] key, out BlockedClient[] waiting))
+        {
+            foreach (BlockedClient client in waiting)
+            {
+                _context.Select(client.Database);
+                if (!client.IsSuspended && (client.IsGroupRead || _context.Keyspace.Peek(key).Type == client.Type))
+                    Serve(client, key);
+            }
+        }
+
+        _context.Select(database);
+        _context.Reply = reply;
+        IsWaiting = isWaiting;
+    }
+
+    /// <summary>
+    /// Unblocks the command that blocked at entry <paramref name="id"/>. Returns false if it is no longer blocked.
+    /// </summary>
+    public bool Unblock(EntryPosition id, UnblockReason reason)
+    {
+        if (_clients.Find(id) is not { } client)
+            return false;
+        if (reason == UnblockReason.Error)
+            End(client, static reply => reply.Error(Errors.Unblocked));
+        else
+            End(client, static reply => reply.NullArray());
+        return true;
+    }
+
+    /// <summary>
+    /// Makes a waiter fail with <paramref name="error"/> when it would be served. An empty error lifts the refusal.
+    /// </summary>
+    public void Refuse(EntryPosition id, ReadOnlySpan<byte> error)
+    {
+        if (_clients.Find(id) is { } client)
+            client.PendingError = error.ToArray();
+    }
+
+    /// <summary>Fails each waiter for which <paramref name="reason"/> returns an error.</summary>
+    public void FailWhere(Func<BlockedClient, string?> reason)
+    {
+        foreach (BlockedClient client in _clients.InOrderOfArrival.ToArray())
+        {
+            if (reason(client) is { } error)
+                End(client, reply => reply.Error(error));
+        }
+    }
+
+    /// <summary>Fails a waiter whose request was retried with the same token. The retry takes its place.</summary>
+    public void Supersede(BlockedClient client) =>
+        End(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
+
+    /// <summary>Fails all waiters, because the state has been replaced.</summary>
+    public void UnblockAll() => Unblock(static _ => true);
+
+    /// <summary>
+    /// Called at the first entry of a new leader. Waiters without a node id (release 0.1.0) were clients of the old
+    /// leader, and fail. The others are suspended until their nodes confirm them: a client may have disconnected while
+    /// there was no leader to remove its waiter, and a push queued in the meantime would overtake the removal.
+    /// </summary>
+    public void BeginTerm()
+    {
+        Unblock(static client => client.IncarnationId == 0);
+        if (_context.Version < GroupVersion.SuspendedWaits || _clients.Count == 0)
+            return;
+
+        foreach (BlockedClient client in _clients.InOrderOfArrival)
+            client.IsSuspended = true;
+
+        Replies!.OnSuspended();
+    }
+
+    /// <summary>Removes a node's waiters from earlier sessions, and confirms those of its current session.</summary>
+    /// <param name="node">The node id.</param>
+    /// <param name="currentSession">The node's current session id; 0 if the node is gone.</param>
+    /// <param name="refusal">Returns an error if a waiter's keys cannot be changed now; null to skip the check.</param>
+    public void EndSessions(int node, long currentSession, Func<BlockedClient, string?>? refusal = null)
+    {
+        foreach (BlockedClient client in _clients.InOrderOfArrival
+            .Where(client => client.IncarnationId != currentSession && client.Node == node).ToArray())
+        {
+            _clients.Remove(client);
+            Replies!.OnInterrupted(client);
+        }
+
+        bool IsConfirmed(BlockedClient client) => client.IsSuspended && client.IncarnationId == currentSession;
+
+        // A key that became ready during the suspension may since have been locked for slot migration.
+        if (refusal is not null)
+            FailWhere(client => IsConfirmed(client) ? refusal(client) : null);
+
+        _clients.Reactivate(_clients.InOrderOfArrival.Where(IsConfirmed));
+    }
+
+    private void Unblock(Func<BlockedClient, bool> which)
+    {
+        foreach (BlockedClient client in _clients.InOrderOfArrival.Where(which).ToArray())
+        {
+            End(client, static reply => reply.Error(
+                "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"u8));
+        }
+    }
+
+    private void End(BlockedClient client, Action<RespWriter> write, bool isRefused = false)
+    {
+        RespWriter reply = Replies!.Begin(client.Id);
+        write(reply);
+        End(client, reply, isRefused);
+    }
+
+    private void End(BlockedClient client, RespWriter reply, bool isRefused)
+    {
+        _clients.Remove(client);
+        if (reply.ErrorCount > 0 && _context.CallMeter is { } meter)
+        {
+            _parser.Parse(client.Frame, out _);
+            meter.OnBlockedCommandFailed(_context.Table.Find(_parser.Args(client.Frame)[0])!, isRefused);
+        }
+
+        Replies!.End(client.Id);
+    }
+
+    private void Serve(BlockedClient client, byte[] key)
+    {
+        if (client.PendingError.Length > 0)
+        {
+            Replies!.OnRefused(client);
+            End(client, reply => reply.Error(client.PendingError), isRefused: true);
+            return;
+        }
+
+        _parser.Parse(client.Frame, out _);
+        CommandArgs args = _parser.Args(client.Frame);
+        RespWriter reply = _context.Reply = Replies!.Begin(client.Id);
+        _servedKey = key;
+        IsWaiting = false;
+        _context.Once.Serve(client, _context.Table.Find(args[0])!, args);
+        _servedKey = null;
+        if (IsWaiting)
+            Replies.OnStillBlocked();
+        else
+            End(client, reply, isRefused: false);
+    }
+}

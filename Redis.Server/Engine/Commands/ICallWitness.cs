@@ -1,8 +1,0 @@
-namespace Redis.Server.Engine;
-
-/// <summary>Observes the commands that a script calls, for MONITOR.</summary>
-internal interface ICallWitness
-{
-    /// <summary>Called after a command has run, with the script's selected database at that point.</summary>
-    void Called(Command command, CommandArgs args, int database);
-}

@@ -1,0 +1,222 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Executes requests with an idempotency token (RAFT.ONCE) at most once. Apply thread only.</summary>
+/// <remarks>
+/// <para>
+/// A client that loses its connection or times out cannot know whether its write was committed, and a plain retry could
+/// apply it twice. With a token, every node stores the reply to the first execution in the replicated state, so a retry
+/// through any node gets that reply without executing again, until once-retention has passed.
+/// </para>
+/// <para>
+/// The caller first checks <see cref="TryReplyToDuplicate"/>, and runs a new request between <see cref="Begin"/> and
+/// <see cref="End"/>. A token reused for a different request is an error. Transient errors such as MOVED or OOM are not
+/// stored if the request had no effect, so that a retry can succeed. A retry of a command that is still blocked
+/// replaces the earlier waiter.
+/// </para>
+/// </remarks>
+internal sealed class OnceExecutor(CommandContext context)
+{
+    // A longer reply is sent once and not stored. The token is still recorded, so the request does not run again.
+    private const int MaxStoredReplyBytes = 512 * 1024 * 1024;
+
+    // Error codes which mean that the request was not executed and may be retried.
+    private static readonly byte[][] TransientErrors =
+    [
+        .. new[]
+        {
+            "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "CROSSSLOT", "OOM", "READONLY", "NOPERM", "NOAUTH", "BUSY",
+            "LOADING", "MASTERDOWN", "MISCONF", "NOREPLICAS", "NOSCRIPT", "UNBLOCKED", "TIMEOUT", "NOTLEADER",
+        }.Select(System.Text.Encoding.ASCII.GetBytes),
+    ];
+
+    private RespWriter? _reply;
+    private long _changes;
+    private bool _hasScriptWritten;
+
+    /// <summary>Whether the reply being written will be stored on all nodes.</summary>
+    public bool IsRecording => _reply is not null;
+
+    /// <summary>
+    /// Replaces the reply from the given offset on with an error for a deterministic bug (<see cref="DeterministicFault"/>).
+    /// </summary>
+    public Action<Exception, int>? ReplyDefect { get; set; }
+
+    // The buffer is bounded because a short request can produce gigabytes (SRANDMEMBER), and every node would run out
+    // of memory at the same entry.
+    private RespWriter Answer => field ??= new RespWriter
+    {
+        MayGrowTo = length => !MayTruncate(Answer) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory,
+    };
+
+    private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
+
+    private StoredReplies Answers => context.Databases.StoredReplies;
+
+    /// <summary>
+    /// Whether <paramref name="reply"/> may be truncated. Nodes truncate at different lengths, but always above the
+    /// storage limit, so they store the same result.
+    /// </summary>
+    public bool MayTruncate(RespWriter reply) => reply == Answer && context.Version >= GroupVersion.StrictTokens;
+
+    /// <summary>
+    /// Replies to a duplicate request or a misused token. Returns false if the request must be executed.
+    /// </summary>
+    /// <param name="request">The request to look up.</param>
+    /// <param name="repeated">The stored reply that was sent; empty if none was.</param>
+    public bool TryReplyToDuplicate(in OnceRequest request, out ReadOnlySpan<byte> repeated)
+    {
+        repeated = default;
+        if (Answers.TryFind(request.Token, request.Hash, context.Now, out StoredReply known))
+        {
+            if (!request.Fingerprint.Matches(known.Fingerprint))
+                context.Reply.Error(Errors.TokenReused);
+            else if (known.Reply.IsEmpty)
+                context.Reply.Error(TooLong);
+            else
+                Send(repeated = known.Reply, known.Version, context.Reply);
+
+            return true;
+        }
+
+        if (context.Databases.Blocked.Find(request.Token) is not { } waiter)
+            return false;
+
+        if (!request.Fingerprint.Matches(waiter.Once!.Fingerprint))
+        {
+            context.Reply.Error(Errors.TokenReused);
+            return true;
+        }
+
+        // The client has retried, so it no longer waits for the reply to the earlier attempt.
+        context.Waiting.Supersede(waiter);
+        return false;
+    }
+
+    /// <summary>Starts capturing the reply of a request.</summary>
+    public void Begin(int version)
+    {
+        _reply = context.Reply;
+        Answer.Version = version;
+        Answer.ErrorWritten = _reply.ErrorWritten;
+        context.Reply = Answer;
+        context.RepliesToScript = true;
+        _changes = context.Databases.ChangedKeys;
+        _hasScriptWritten = false;
+    }
+
+    /// <summary>
+    /// Notes that a script ran a command that may have an effect. Counting changed keys is not enough: consumer group
+    /// deliveries and published messages change no key.
+    /// </summary>
+    public void OnScriptWrite() => _hasScriptWritten = context.Version >= GroupVersion.StrictTokens;
+
+    /// <summary>Applies a shortened once-retention to the replies that are already stored.</summary>
+    public void OnOptionsChanging(DataOptions next)
+    {
+        if (context.Version >= GroupVersion.StrictTokens && next.OnceRetention < context.Options.OnceRetention)
+            Answers.ExpireBy(context.Now + next.OnceRetention);
+    }
+
+    /// <summary>
+    /// Stores and sends the captured reply. If the command blocked, attaches the token to its waiter instead.
+    /// </summary>
+    public void End(in OnceRequest request)
+    {
+        RespWriter reply = context.Reply = _reply!;
+        _reply = null;
+        context.RepliesToScript = false;
+        if (Answer.IsDropped)
+        {
+            Answers.Add(request, [], context.Now + context.Options.OnceRetention);
+            reply.Error(TooLong);
+        }
+        else if (!context.Waiting.IsWaiting)
+        {
+            Store(request, Answer.Written);
+            Send(Answer.Written, request.Version, reply);
+        }
+        else if (!context.Waiting.IsServing)
+        {
+            context.Databases.Blocked.AttachToken(context.Entry, new OnceWaiter(request));
+        }
+
+        Answer.Clear();
+    }
+
+    /// <summary>Runs a blocked client's command again, and stores the reply if the command has a token.</summary>
+    public void Serve(BlockedClient client, Command command, CommandArgs args)
+    {
+        if (client.Once is not { } once)
+        {
+            RunWaiter(command, args);
+            return;
+        }
+
+        Begin(once.Version);
+        RunWaiter(command, args);
+        End(once.Request);
+    }
+
+    /// <summary>
+    /// Stores the null reply of a blocked command that timed out, so that a retry gets the same result.
+    /// </summary>
+    public void OnWaitTimedOut(BlockedClient client)
+    {
+        if (client.Once is { } once)
+            Store(once.Request, once.Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
+    }
+
+    /// <summary>
+    /// Runs a blocked command. As for any command, a deterministic bug becomes an error reply instead of stopping every
+    /// node.
+    /// </summary>
+    private void RunWaiter(Command command, CommandArgs args)
+    {
+        int replyAt = context.Reply.Length;
+        try
+        {
+            context.Run(command, args);
+        }
+        catch (Exception exception) when (ReplyDefect is not null && DeterministicFault.Is(exception))
+        {
+            ReplyDefect(exception, replyAt);
+        }
+    }
+
+    private static void Send(ReadOnlySpan<byte> answer, int version, RespWriter reply)
+    {
+        reply.ErrorCount += answer.StartsWith("-"u8) ? 1 : 0;
+        if (version == reply.Version)
+            reply.Raw(answer);
+        else if (!reply.IsMuted)
+            ReplyTranslation.Write(answer, reply);
+    }
+
+    private void Store(in OnceRequest request, ReadOnlySpan<byte> answer)
+    {
+        if (!IsTransientError(answer))
+        {
+            Answers.Add(request, answer.Length > MaxStoredReplyBytes ? [] : answer,
+                context.Now + context.Options.OnceRetention);
+        }
+    }
+
+    /// <summary>
+    /// Whether the reply is a transient error of a request that had no effect. The error code alone is not enough,
+    /// because a script can return any error after it has written.
+    /// </summary>
+    private bool IsTransientError(ReadOnlySpan<byte> answer)
+    {
+        if (!answer.StartsWith("-"u8) || _hasScriptWritten || context.Databases.ChangedKeys != _changes)
+            return false;
+
+        int end = answer.IndexOfAny((byte)' ', (byte)'\r');
+        foreach (byte[] code in TransientErrors)
+        {
+            if (answer[1..end].SequenceEqual(code))
+                return true;
+        }
+
+        return false;
+    }
+}

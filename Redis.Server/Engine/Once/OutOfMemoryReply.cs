@@ -1,0 +1,27 @@
+using System.Globalization;
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Builds the OOM error. If stored RAFT.ONCE replies use significant memory the error says so, because deleting keys
+/// does not free them. The byte count is node-local, so the error must not be stored or passed to a script.
+/// </summary>
+internal static class OutOfMemoryReply
+{
+    private const int NegligibleBytes = 64 * 1024;
+
+    private static readonly byte[] Plain = [(byte)'-', .. Errors.OutOfMemory, .. "\r\n"u8];
+
+    /// <summary>Returns the complete RESP error. Thread-safe.</summary>
+    public static byte[] Of(Databases databases)
+    {
+        long answers = databases.StoredReplies.MemoryBytes;
+        if (answers <= Math.Max(NegligibleBytes, databases.UsedMemory / 10))
+            return Plain;
+
+        string advice = string.Create(CultureInfo.InvariantCulture,
+            $" Stored answers of RAFT.ONCE take {answers} bytes: a shorter once-retention frees them.\r\n");
+        return [(byte)'-', .. Errors.OutOfMemory, .. Encoding.ASCII.GetBytes(advice)];
+    }
+}

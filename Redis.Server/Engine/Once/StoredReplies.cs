@@ -1,0 +1,256 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>Stores the replies to requests with an idempotency token until their retention ends.</summary>
+/// <remarks>
+/// <para>
+/// Records are appended to blocks, so a snapshot can reference them without copying. A block is freed when all its
+/// records have expired. Most tokens are new, and a Bloom filter rules them out; the others are searched in the blocks,
+/// newest first.
+/// </para>
+/// <para>
+/// Record layout, in memory and in snapshots (little-endian): expiry time (8 bytes), request fingerprint (8), reply
+/// length (4), hash slot of the first key (2; -1 if none), RESP version (1), token length (1), token, reply, zero
+/// padding to a multiple of 8 bytes.
+/// </para>
+/// </remarks>
+internal sealed class StoredReplies
+{
+    /// <summary>The maximum length of a token.</summary>
+    public const int MaxTokenBytes = byte.MaxValue;
+
+    private const int HeaderSize = 24;
+    private const int FirstBlock = 1024;
+    private const int MinFilterTokens = 1024;
+    private const int MaxFilterTokens = 1 << 30;
+
+    // The filter is rebuilt incrementally: SlotsAStep index slots for every TokensAStep new tokens.
+    private const int SlotsPerStep = 64;
+    private const int TokensPerStep = 8;
+
+    // Oldest first.
+    private readonly List<StoredReplyBlock> _blocks = [];
+    private StoredReplyBlock? _first;
+    private StoredReplyBlock? _latest;
+    private TokenFilter? _filter;
+
+    // The filter being rebuilt. It contains all tokens added since the rebuild began, the first _nextBlocks blocks, and
+    // the following block up to _nextSlot.
+    private TokenFilter? _next;
+    private int _nextBlocks;
+    private int _nextSlot;
+    private long _memoryBytes;
+
+    /// <summary>The number of stored replies, including expired ones that have not been freed yet.</summary>
+    public int Count { get; private set; }
+
+    /// <summary>The memory used by blocks and filters. Readable from any thread.</summary>
+    public long MemoryBytes => Volatile.Read(ref _memoryBytes);
+
+    /// <summary>When the oldest block expires; long.MaxValue if there are no blocks.</summary>
+    public long EarliestExpiry => _first?.ExpiresAt ?? long.MaxValue;
+
+    /// <summary>Prefetches the filter words and the index slot of a token into the CPU cache.</summary>
+    public void Prefetch(ulong hash)
+    {
+        _filter?.Prefetch(hash);
+        _next?.Prefetch(hash);
+        _latest?.Prefetch(hash);
+    }
+
+    /// <summary>
+    /// Finds the newest reply stored for a token. Returns false if there is none, or if it has expired at cluster time
+    /// <paramref name="now"/>.
+    /// </summary>
+    public bool TryFind(ReadOnlySpan<byte> token, ulong hash, long now, out StoredReply answer)
+    {
+        answer = default;
+        if (_filter?.MayContain(hash) != true)
+            return false;
+
+        for (int i = _blocks.Count - 1; i >= 0; i--)
+        {
+            if (_blocks[i].TryFind(token, hash, out answer))
+                return answer.ExpiresAt > now;
+        }
+
+        return false;
+    }
+
+    /// <summary>Stores a reply until the given time. It supersedes any earlier reply for the token.</summary>
+    public void Add(in OnceRequest request, ReadOnlySpan<byte> answer, long expiresAt)
+    {
+        int length = LengthOf(request.Token.Length, answer.Length);
+        Span<byte> record = _latest is null ? default : _latest.GetFreeSpan(length);
+        if (record.IsEmpty)
+            record = AddBlock(length).GetFreeSpan(length);
+
+        BinaryPrimitives.WriteInt64LittleEndian(record, expiresAt);
+        BinaryPrimitives.WriteUInt64LittleEndian(record[8..], request.Fingerprint.Value);
+        BinaryPrimitives.WriteInt32LittleEndian(record[16..], answer.Length);
+        BinaryPrimitives.WriteInt16LittleEndian(record[20..], (short)request.Slot);
+        record[22] = (byte)request.Version;
+        record[23] = (byte)request.Token.Length;
+        request.Token.CopyTo(record[HeaderSize..]);
+        record = record[(HeaderSize + request.Token.Length)..];
+        answer.CopyTo(record);
+        record[answer.Length..].Clear();
+        _latest!.Add(length, request.Hash, expiresAt);
+        Count++;
+        _filter!.Add(request.Hash);
+        _next?.Add(request.Hash);
+        if (_filter.IsFull && Count % TokensPerStep == 0)
+            RebuildFilterStep();
+    }
+
+    /// <summary>Frees the oldest block if all its records have expired.</summary>
+    public void ExpireDue(long now)
+    {
+        if (EarliestExpiry >= now)
+            return;
+
+        StoredReplyBlock block = _blocks[0];
+        _blocks.RemoveAt(0);
+        _first = _blocks.Count == 0 ? null : _blocks[0];
+        _latest = _latest == block ? null : _latest;
+        Count -= block.Count;
+        Account(-block.MemoryBytes);
+        if (--_nextBlocks < 0)
+            (_nextBlocks, _nextSlot) = (0, 0);
+
+        if (_first is null)
+        {
+            Account(-(_filter?.MemoryBytes ?? 0) - (_next?.MemoryBytes ?? 0));
+            (_filter, _next) = (null, null);
+        }
+    }
+
+    /// <summary>Caps the expiry time of all records at <paramref name="time"/>, which must be in the future.</summary>
+    /// <remarks>
+    /// A snapshot in progress may see the new times early. That is harmless for a node that loads it: the entries up to
+    /// the current one are older than <paramref name="time"/>, and replaying the current one sets the same times again.
+    /// </remarks>
+    public void ExpireBy(long time)
+    {
+        foreach (StoredReplyBlock block in _blocks)
+            block.ExpireBy(time);
+    }
+
+    public void Clear()
+    {
+        while (_blocks.Count > 0)
+            ExpireDue(long.MaxValue);
+    }
+
+    /// <summary>Returns a point-in-time view of all records. Later appends do not affect it.</summary>
+    public Queue<ReadOnlyMemory<byte>> Blocks() => new(_blocks.Select(static block => block.Records));
+
+    /// <summary>Adds the unexpired replies to the digest of a member's state.</summary>
+    public void AddTo(ref Digest digest, long now)
+    {
+        Dictionary<ulong, Digest> latest = [];
+        foreach (StoredReplyBlock block in _blocks)
+        {
+            for (ReadOnlySpan<byte> left = block.Records.Span; !left.IsEmpty;)
+            {
+                StoredReply answer = First(left);
+                left = left[answer.Length..];
+                latest.Remove(SipHash.Hash(answer.Token));
+                if (answer.ExpiresAt <= now)
+                    continue;
+
+                Digest one = default;
+                one.Add(answer.ExpiresAt);
+                one.Add((long)answer.Fingerprint);
+                one.Add(answer.Token);
+                one.Add(answer.Reply);
+                latest.Add(SipHash.Hash(answer.Token), one);
+            }
+        }
+
+        foreach (Digest one in latest.Values)
+            digest.AddUnordered(one);
+    }
+
+    /// <summary>
+    /// Adds records from a snapshot or another group. If any is malformed, adds none and returns false.
+    /// </summary>
+    public bool TryLoad(ReadOnlySpan<byte> records)
+    {
+        for (ReadOnlySpan<byte> left = records; !left.IsEmpty;)
+        {
+            int length = left.Length < HeaderSize ? 0 : First(left).Length;
+            if (length == 0 || length > left.Length)
+                return false;
+
+            left = left[length..];
+        }
+
+        while (!records.IsEmpty)
+        {
+            StoredReply record = First(records);
+            Add(new OnceRequest(record.Token, record.Fingerprint, record.Slot, record.Version), record.Reply, record.ExpiresAt);
+            records = records[record.Length..];
+        }
+
+        return true;
+    }
+
+    /// <summary>Rewrites the expiry times in a copy of some records.</summary>
+    public static void ChangeExpiry(Span<byte> records, Func<long, long> change)
+    {
+        for (; !records.IsEmpty; records = records[First(records).Length..])
+            BinaryPrimitives.WriteInt64LittleEndian(records, change(First(records).ExpiresAt));
+    }
+
+    /// <summary>Reads the first record. Its length is 0 if it is truncated or malformed.</summary>
+    public static StoredReply First(ReadOnlySpan<byte> records)
+    {
+        int answer = BinaryPrimitives.ReadInt32LittleEndian(records[16..]);
+        int token = records[23];
+        return answer < 0 || answer > records.Length - HeaderSize - token ? default
+            : new StoredReply(records[..(HeaderSize + token + answer)], LengthOf(token, answer));
+    }
+
+    private static int LengthOf(int token, int answer) =>
+        checked(HeaderSize + token + answer + StoredReplyBlock.Alignment - 1) & -StoredReplyBlock.Alignment;
+
+    /// <summary>Starts a new block that can hold a record of the given length.</summary>
+    private StoredReplyBlock AddBlock(int length)
+    {
+        int size = Math.Clamp(2 * (_latest?.Bytes.Length ?? 0), FirstBlock, StoredReplyBlock.MaxBytes);
+        _latest = new StoredReplyBlock(Math.Max(length, size));
+        _blocks.Add(_latest);
+        _first ??= _latest;
+        Account(_latest.MemoryBytes);
+        if (_filter is null)
+            Account((_filter = new TokenFilter(MinFilterTokens)).MemoryBytes);
+
+        return _latest;
+    }
+
+    /// <summary>
+    /// Advances the filter rebuild by one step, so that no single entry has to add millions of tokens.
+    /// </summary>
+    private void RebuildFilterStep()
+    {
+        if (_next is null)
+        {
+            _next = new TokenFilter((int)Math.Clamp(3L * Count, MinFilterTokens, MaxFilterTokens));
+            (_nextBlocks, _nextSlot) = (0, 0);
+            Account(_next.MemoryBytes);
+        }
+
+        if (!_blocks[_nextBlocks].AddToFilter(ref _nextSlot, SlotsPerStep, _next))
+            (_nextBlocks, _nextSlot) = (_nextBlocks + 1, 0);
+
+        if (_nextBlocks == _blocks.Count)
+        {
+            Account(-_filter!.MemoryBytes);
+            (_filter, _next) = (_next, null);
+        }
+    }
+
+    private void Account(long bytes) => Volatile.Write(ref _memoryBytes, _memoryBytes + bytes);
+}

@@ -1,0 +1,122 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// An append-only block of <see cref="StoredReplies"/> records, with an open-addressing hash index by token.
+/// </summary>
+internal sealed class StoredReplyBlock
+{
+    /// <summary>
+    /// The maximum block size, limited by the 16-bit offsets in the index. A larger record gets a block of its own.
+    /// </summary>
+    public const int MaxBytes = (1 << OffsetBits) * Alignment;
+
+    /// <summary>The alignment of records, in bytes.</summary>
+    public const int Alignment = 8;
+
+    // Block bytes per index slot. Few records are this short; a block of such records fills its index first.
+    private const int BytesPerSlot = 40;
+    private const int OffsetBits = 16;
+
+    // Each slot holds the upper 48 bits of a token's hash and the record's offset in units, plus one. 0 means empty.
+    private readonly ulong[] _slots;
+
+    public StoredReplyBlock(int size)
+    {
+        Bytes = GC.AllocateUninitializedArray<byte>(size);
+        _slots = new ulong[size > MaxBytes ? 2 : size / BytesPerSlot];
+    }
+
+    public byte[] Bytes { get; }
+
+    /// <summary>The number of bytes in use.</summary>
+    public int Length { get; private set; }
+
+    /// <summary>The number of records.</summary>
+    public int Count { get; private set; }
+
+    /// <summary>The latest expiry time of any record in the block.</summary>
+    public long ExpiresAt { get; private set; }
+
+    public long MemoryBytes => HeapSize.Array(Bytes.Length) + HeapSize.Array(_slots.Length * sizeof(ulong));
+
+    public ReadOnlyMemory<byte> Records => Bytes.AsMemory(0, Length);
+
+    /// <summary>Returns the space for the next record; empty if the block or its index is full.</summary>
+    public Span<byte> GetFreeSpan(int length) =>
+        Bytes.Length - Length >= length && Count <= _slots.Length / 8 * 7 ? Bytes.AsSpan(Length, length) : default;
+
+    /// <summary>Indexes the record that was just written to the span returned by <see cref="GetFreeSpan"/>.</summary>
+    public void Add(int length, ulong hash, long expiresAt)
+    {
+        int slot = HomeSlot(hash);
+        while (_slots[slot] != 0)
+            slot = NextSlot(slot);
+
+        _slots[slot] = (hash >> OffsetBits << OffsetBits) | (uint)(Length / Alignment + 1);
+        Length += length;
+        Count++;
+        ExpiresAt = Math.Max(ExpiresAt, expiresAt);
+    }
+
+    /// <inheritdoc cref="StoredReplies.ExpireBy"/>
+    public void ExpireBy(long time)
+    {
+        if (ExpiresAt <= time)
+            return;
+
+        for (Span<byte> left = Bytes.AsSpan(0, Length); !left.IsEmpty;)
+        {
+            StoredReply answer = StoredReplies.First(left);
+            BinaryPrimitives.WriteInt64LittleEndian(left, Math.Min(answer.ExpiresAt, time));
+            left = left[answer.Length..];
+        }
+
+        ExpiresAt = time;
+    }
+
+    /// <summary>Prefetches the token's first index slot into the CPU cache.</summary>
+    public void Prefetch(ulong hash) => Engine.Prefetch.Struct(ref _slots[HomeSlot(hash)]);
+
+    /// <summary>Finds the newest record of a token.</summary>
+    public bool TryFind(ReadOnlySpan<byte> token, ulong hash, out StoredReply answer)
+    {
+        answer = default;
+        for (int slot = HomeSlot(hash); _slots[slot] is not 0 and ulong found; slot = NextSlot(slot))
+        {
+            if (found >> OffsetBits != hash >> OffsetBits)
+                continue;
+
+            StoredReply other = StoredReplies.First(Bytes.AsSpan(((ushort)found - 1) * Alignment));
+            if (other.Token.SequenceEqual(token))
+                answer = other;
+        }
+
+        return answer.Length > 0;
+    }
+
+    /// <summary>
+    /// Adds the tokens in the next <paramref name="count"/> index slots to a filter. Returns false when no slots
+    /// remain.
+    /// </summary>
+    public bool AddToFilter(ref int slot, int count, TokenFilter filter)
+    {
+        Span<ulong> slots = _slots.AsSpan(slot, Math.Min(count, _slots.Length - slot));
+        foreach (ulong hash in slots)
+            filter.Prefetch(hash);
+
+        foreach (ulong hash in slots)
+        {
+            if (hash != 0)
+                filter.Add(hash);
+        }
+
+        slot += slots.Length;
+        return slot < _slots.Length;
+    }
+
+    private int HomeSlot(ulong hash) => (int)(((hash >> 32) * (ulong)_slots.Length) >> 32);
+
+    private int NextSlot(int slot) => slot + 1 < _slots.Length ? slot + 1 : 0;
+}

@@ -1,0 +1,46 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Stores the active times of a stream's consumers, which Redis 7.0's stream format lacks, in an auxiliary field before
+/// the key: 8 bytes per consumer, ordered by group and consumer name.
+/// </summary>
+internal sealed class ConsumerActiveTimes
+{
+    private byte[] _pending = [];
+
+    /// <summary>Writes the field for a stream that has consumers. Call it before writing the key.</summary>
+    public static void Write(StreamValue stream, RdbOutput output)
+    {
+        int count = stream.Groups.Sum(group => group.Consumers.Count);
+        if (count == 0)
+            return;
+        byte[] times = new byte[count * sizeof(long)];
+        Span<byte> at = times;
+        foreach (StreamConsumer consumer in stream.Groups.SelectMany(group => group.Consumers))
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(at, consumer.ActiveTime);
+            at = at[sizeof(long)..];
+        }
+
+        RdbFile.WriteField(output, RdbFile.ActiveTimesField, times);
+    }
+
+    /// <summary>Holds the field's content until the next value has been read.</summary>
+    public void Read(byte[] times) => _pending = times;
+
+    /// <summary>Applies the pending field, if any, to the stream that was just read.</summary>
+    public void ApplyTo(in RedisValue value)
+    {
+        if (_pending.Length == 0)
+            return;
+        StreamConsumer[] consumers = [
+            .. (value.Object as StreamValue)?.Groups.SelectMany(group => group.Consumers) ?? []];
+        if (consumers.Length * sizeof(long) != _pending.Length)
+            throw new RdbFormatException("The times of a stream's consumers are not as many as these");
+        for (int i = 0; i < consumers.Length; i++)
+            consumers[i].ActiveTime = BinaryPrimitives.ReadInt64LittleEndian(_pending.AsSpan(i * sizeof(long)));
+        _pending = [];
+    }
+}

@@ -1,0 +1,43 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// Preserves whether a set is a listpack or a hash table, which Redis 7.0's format does not record. An auxiliary field
+/// before the key marks a set whose encoding differs from the default for its members.
+/// </summary>
+internal sealed class SetEncodingField
+{
+    /// <summary>The limits within which an unmarked set is loaded as a listpack.</summary>
+    public static readonly DataOptions DefaultLimits = new() { SetMaxListpackEntries = 128, SetMaxListpackValue = 64 };
+
+    private bool _isNonDefault;
+
+    /// <summary>Writes the field before its set, if it needs one.</summary>
+    public static void Write(SetValue set, RdbOutput output)
+    {
+        if (set.Integers == null && set.IsPacked != IsPackedByDefault(set))
+            RdbFile.WriteField(output, RdbFile.SetEncodingFieldName, default);
+    }
+
+    /// <summary>Records that the next set has the non-default encoding.</summary>
+    public void Read() => _isNonDefault = true;
+
+    /// <summary>Converts the set that was just read, if it was marked.</summary>
+    public void ApplyTo(in RedisValue value)
+    {
+        if (!_isNonDefault)
+            return;
+        SetValue set = value.Object as SetValue
+            ?? throw new RdbFormatException("The form of a set stands before another value");
+        set.ToggleEncoding();
+        _isNonDefault = false;
+    }
+
+    private static bool IsPackedByDefault(SetValue set)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        bool isPacked = set.Count <= DefaultLimits.SetMaxListpackEntries;
+        for (int index = 0; isPacked && index < set.Count; index++)
+            isPacked = set[index].AsText(scratch).Length <= DefaultLimits.SetMaxListpackValue;
+        return isPacked;
+    }
+}

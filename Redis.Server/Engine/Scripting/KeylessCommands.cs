@@ -1,0 +1,41 @@
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>
+/// Commands that access no data and that scripts may call because their reply is the same on every replica. TIME
+/// returns the log entry's timestamp, or the leader's time in a read-only call.
+/// </summary>
+internal static class KeylessCommands
+{
+    public static bool Has(Command command) => command.FullName is "time" or "ping" or "echo" or "wait" or "waitaof";
+
+    public static void Run(Command command, CommandArgs args, CommandContext context)
+    {
+        RespWriter reply = context.Reply;
+        switch (command.FullName)
+        {
+            case "time":
+                reply.ArrayHeader(2);
+                reply.BulkInteger(context.TimeOfDay / 1000);
+                reply.BulkInteger(context.TimeOfDay % 1000 * 1000);
+                break;
+            case "wait" or "waitaof":
+                // A script cannot block, and the number of replicas that have persisted the entry is not deterministic.
+                // Report a majority, which is guaranteed because the entry is committed.
+                if (WaitArguments.TryParse(args, context.Now, reply, out WaitArguments wanted))
+                    wanted.Reply(reply, isLocal: true, context.Majority - 1);
+                break;
+            case "echo":
+                reply.BulkString(args[1]);
+                break;
+            case "ping" when args.Count == 2:
+                reply.BulkString(args[1]);
+                break;
+            case "ping" when args.Count > 2:
+                reply.Error("ERR wrong number of arguments for 'ping' command"u8);
+                break;
+            default:
+                reply.SimpleString("PONG"u8);
+                break;
+        }
+    }
+}

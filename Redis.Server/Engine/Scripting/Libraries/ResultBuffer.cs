@@ -1,0 +1,59 @@
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting.Libraries;
+
+/// <summary>
+/// A buffer in which a managed function builds a string for Lua. Its length is limited by
+/// <see cref="LuaMachine.MaxResultLength"/>.
+/// </summary>
+internal sealed class ResultBuffer(LuaMachine machine)
+{
+    private const int InitialSize = 256;
+    private const int MaxRetainedSize = 64 * 1024;
+
+    private byte[] _buffer = [];
+
+    public int Length { get; private set; }
+
+    public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, Length);
+
+    /// <summary>Empties the buffer, and returns it to the pool if it has grown large.</summary>
+    public void Clear()
+    {
+        Length = 0;
+        if (_buffer.Length > MaxRetainedSize)
+        {
+            BufferPool.Return(_buffer);
+            _buffer = [];
+        }
+    }
+
+    public void Write(ReadOnlySpan<byte> bytes)
+    {
+        if (bytes.Length > _buffer.Length - Length)
+            Grow((long)Length + bytes.Length);
+
+        bytes.CopyTo(_buffer.AsSpan(Length));
+        Length += bytes.Length;
+    }
+
+    /// <summary>Pushes the contents as a Lua string and clears the buffer.</summary>
+    public void MoveTo(LuaThread lua)
+    {
+        machine.CheckResult(Length);
+        lua.Push(Written);
+        Clear();
+    }
+
+    private void Grow(long length)
+    {
+        machine.CheckResult(length);
+        byte[] larger =
+            BufferPool.Rent((int)Math.Min(Math.Max(Math.Max(length, _buffer.Length * 2L), InitialSize), Array.MaxLength));
+        Written.CopyTo(larger);
+        if (_buffer.Length > 0)
+            BufferPool.Return(_buffer);
+
+        _buffer = larger;
+    }
+}

@@ -1,0 +1,198 @@
+namespace Redis.Server.Engine.Scripting;
+
+/// <summary>The decision on whether a paused script continues.</summary>
+internal enum ScriptVerdict
+{
+    Continue,
+
+    /// <summary>The script was stopped by SCRIPT KILL or FUNCTION KILL.</summary>
+    Killed,
+
+    /// <summary>The script exceeded script-max-memory on the deciding node.</summary>
+    OutOfMemory,
+
+    /// <summary>A snapshot is replacing the state, so the script's result no longer matters.</summary>
+    Abandoned,
+}
+
+/// <summary>
+/// Monitors the running script, and decides whether a long script continues or is stopped.
+/// <para>
+/// A script in a log entry runs on every replica, but SCRIPT KILL reaches only one node, and memory use differs between
+/// nodes. If each node stopped the script on its own, replicas would execute different subsets of its writes and
+/// diverge.
+/// </para>
+/// <para>
+/// The script therefore pauses after each fixed amount of work, at the same instruction on every replica. The leader
+/// appends a <see cref="ScriptVerdict"/> to the log, identified by the script's entry index and a sequence number.
+/// Every replica waits for that verdict and follows it, also when it replays the log. Replies to node-local commands
+/// are agreed in the same way.
+/// </para>
+/// <para>
+/// A script that runs as a read executes on one node only, which can stop it immediately. In both cases, other clients
+/// receive BUSY once the script has run for busy-reply-threshold.
+/// </para>
+/// </summary>
+/// <remarks>Used only on the apply thread, except for <see cref="BusyError"/>.</remarks>
+internal sealed class ScriptMonitor(CommandContext context)
+{
+    private const int ServeInterval = 10;
+
+    private static readonly byte[] BusyInScript =
+        "-BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.\r\n"u8.ToArray();
+    private static readonly byte[] BusyInFunction =
+        "-BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.\r\n"u8.ToArray();
+
+    private volatile byte[]? _busyError;
+    private ScriptEngine? _engine;
+    private string? _name;
+    private bool _isFunction;
+    private bool _isReplicated;
+    private bool _isKilled;
+    private long _startedAt;
+    private long _servedAt;
+    private long _entryIndex;
+    private int _decisionCount;
+
+    /// <summary>The BUSY error for other clients during a long script; otherwise null. Thread-safe.</summary>
+    public byte[]? BusyError => _busyError;
+
+    /// <summary>Whether the running script is a library function.</summary>
+    public bool IsFunction => _isFunction;
+
+    /// <summary>The node that runs the scripts, or null if the engine runs without one.</summary>
+    public IScriptHost? Host { get; set; }
+
+    private long Milliseconds => Host?.Milliseconds ?? 0;
+
+    /// <summary>Whether BUSY replies and the periodic check for SCRIPT KILL are disabled.</summary>
+    public bool IsDisabled { get; set; }
+
+    /// <summary>Why the last script was stopped, or <see cref="ScriptVerdict.Continue"/> if it was not.</summary>
+    public ScriptVerdict LastVerdict { get; private set; }
+
+    /// <summary>The verdict that this node would give the running script, based on its local state.</summary>
+    public ScriptVerdict LocalVerdict => _isKilled && !_engine!.HasWritten ? ScriptVerdict.Killed
+        : _engine!.IsOverMemory ? ScriptVerdict.OutOfMemory
+        : ScriptVerdict.Continue;
+
+    /// <summary>Starts monitoring a script. <paramref name="name"/> is its SHA-1 digest or function name.</summary>
+    public void Begin(ScriptEngine engine, string name, bool isFunction)
+    {
+        _engine = engine;
+        _name = name;
+        _isFunction = isFunction;
+        _isReplicated = context.IsApplying && Host is not null;
+        _isKilled = false;
+        LastVerdict = ScriptVerdict.Continue;
+        _startedAt = _servedAt = Milliseconds;
+        if (_entryIndex != context.Entry.Index)
+        {
+            _entryIndex = context.Entry.Index;
+            _decisionCount = 0;
+        }
+    }
+
+    public void End()
+    {
+        _name = null;
+        _busyError = null;
+    }
+
+    /// <summary>
+    /// Called periodically while the script runs. Serves other clients, and returns false to stop the script.
+    /// </summary>
+    public bool OnPoll()
+    {
+        if (_name is null || IsDisabled)
+            return true;
+        ServeOtherClients();
+        if (!_isReplicated && _isKilled)
+            LastVerdict = ScriptVerdict.Killed;
+        return LastVerdict == ScriptVerdict.Continue;
+    }
+
+    /// <summary>
+    /// Called at each deterministic pause. Obtains the verdict, and returns false to stop the script.
+    /// </summary>
+    public bool OnPause()
+    {
+        if (_name is null)
+            return true;
+        LastVerdict = _isReplicated ? Host!.WaitForVerdict(_entryIndex, ++_decisionCount) : LocalVerdict;
+        return LastVerdict == ScriptVerdict.Continue;
+    }
+
+    /// <summary>
+    /// Returns the reply that the script sees for a node-local command. A replicated script gets the leader's reply on
+    /// every replica, because local replies differ. Returns null if the script has been abandoned.
+    /// </summary>
+    public byte[]? GetAgreedReply(byte[] localReply)
+    {
+        if (!_isReplicated)
+            return localReply;
+        byte[]? agreed = Host!.WaitForLeaderReply(_entryIndex, ++_decisionCount, localReply);
+        if (agreed is null)
+            LastVerdict = ScriptVerdict.Abandoned;
+        return agreed;
+    }
+
+    /// <summary>Serves other clients at intervals, once the script has run for busy-reply-threshold.</summary>
+    public void ServeOtherClients()
+    {
+        long now = Milliseconds;
+        if (Host is null || now - _servedAt < ServeInterval || now - _startedAt < Host.BusyThreshold)
+            return;
+        _servedAt = now;
+        bool isFirst = _busyError is null;
+        _busyError = _isFunction ? BusyInFunction : BusyInScript;
+        Host.ServeOtherClients(isFirst);
+    }
+
+    /// <summary>Implements SCRIPT KILL and FUNCTION KILL.</summary>
+    public void Kill(RespWriter reply, bool isFunction)
+    {
+        if (_name is null)
+        {
+            reply.Error("NOTBUSY No scripts in execution right now."u8);
+        }
+        else if (_isReplicated && !Host!.IsLeader)
+        {
+            reply.Error("UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be killed."u8);
+        }
+        else if (_engine!.HasWritten)
+        {
+            reply.Error("UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."u8);
+        }
+        else if (isFunction != _isFunction)
+        {
+            reply.Raw(_isFunction ? BusyInFunction : BusyInScript);
+        }
+        else
+        {
+            _isKilled = true;
+            reply.Ok();
+        }
+    }
+
+    /// <summary>Writes the running_script field of FUNCTION STATS.</summary>
+    public void WriteRunning(RespWriter reply)
+    {
+        if (_name is null)
+        {
+            reply.Null();
+            return;
+        }
+
+        reply.MapHeader(3);
+        reply.BulkString("name"u8);
+        reply.BulkString(System.Text.Encoding.Latin1.GetBytes(_name));
+        reply.BulkString("command"u8);
+        IReadOnlyList<byte[]> words = Host?.GetCommandArguments() ?? [];
+        reply.ArrayHeader(words.Count);
+        foreach (byte[] word in words)
+            reply.BulkString(word);
+        reply.BulkString("duration_ms"u8);
+        reply.Integer(Milliseconds - _startedAt);
+    }
+}

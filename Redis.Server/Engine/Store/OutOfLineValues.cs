@@ -1,0 +1,57 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// A value stored out of line instead of in the record arena, because it is large, can grow, or is being modified.
+/// </summary>
+internal struct OutOfLineValue
+{
+    public RedisValue Value;
+
+    /// <summary>The key's name, or null while the name is still in <see cref="Record"/>.</summary>
+    public byte[]? Name;
+
+    /// <summary>The record that holds the name and the previous value until the current log entry is applied.</summary>
+    public uint Record;
+
+    /// <summary>The key's index in the table, or -1 if this slot is free.</summary>
+    public int Entry;
+
+    /// <summary>The bytes currently charged to the memory total for this value.</summary>
+    public long Bytes;
+}
+
+/// <summary>A slab of <see cref="OutOfLineValue"/> slots. Slots never move, and free ones are reused.</summary>
+internal sealed class OutOfLineValues
+{
+    private const int ChunkBits = 8;
+    private const int ChunkSize = 1 << ChunkBits;
+
+    private OutOfLineValue[][] _chunks = [];
+    private int _count;
+    private int _free = -1;
+
+    public ref OutOfLineValue this[int number] => ref _chunks[number >> ChunkBits][number & (ChunkSize - 1)];
+
+    /// <summary>Allocates a slot and returns its index.</summary>
+    public int Add()
+    {
+        if (_free >= 0)
+        {
+            int free = _free;
+            _free = (int)this[free].Record;
+            return free;
+        }
+
+        int chunk = _count >> ChunkBits;
+        if (chunk == _chunks.Length)
+            Array.Resize(ref _chunks, chunk + (chunk / 8) + 1);
+        _chunks[chunk] ??= new OutOfLineValue[ChunkSize];
+        return _count++;
+    }
+
+    public void Remove(int number)
+    {
+        this[number] = new OutOfLineValue { Entry = -1, Record = (uint)_free };
+        _free = number;
+    }
+}

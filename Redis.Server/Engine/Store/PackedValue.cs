@@ -1,0 +1,63 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The encoding of a small value in a record. The default instance means that the value cannot be packed.
+/// </summary>
+internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> bytes, byte tag = 0)
+{
+    public const int MaxIntegerBytes = sizeof(long);
+
+    public RecordKind Kind { get; } = kind;
+
+    public ReadOnlySpan<byte> Bytes { get; } = bytes;
+
+    /// <summary>Extra encoding information, whose meaning depends on the kind.</summary>
+    public byte Tag { get; } = tag;
+
+    /// <summary>Whether the value can be packed and is short enough for a record.</summary>
+    public bool FitsRecord => Kind != RecordKind.None && Bytes.Length <= RecordHeader.MaxBytes;
+
+    /// <summary>Packs a string, as an integer if it is the canonical form of one (Redis's tryObjectEncoding).</summary>
+    /// <param name="value">The string's bytes.</param>
+    /// <param name="scratch">A buffer for the packed integer.</param>
+    public static PackedValue FromString(ReadOnlySpan<byte> value, Span<byte> scratch) =>
+        Numbers.TryParseInteger(value, out long integer)
+            ? FromInteger(integer, scratch) : new PackedValue(RecordKind.Text, value);
+
+    /// <summary>Packs an integer into the fewest bytes of little-endian two's complement.</summary>
+    public static PackedValue FromInteger(long value, Span<byte> scratch)
+    {
+        int length = 0;
+        do
+        {
+            scratch[length++] = (byte)value;
+            value >>= 8;
+        }
+        while (value != (sbyte)scratch[length - 1] >> 7);
+        return new PackedValue(RecordKind.Integer, scratch[..length]);
+    }
+
+    public static long ReadInteger(ReadOnlySpan<byte> bytes)
+    {
+        long value = (sbyte)bytes[^1];
+        for (int i = bytes.Length - 2; i >= 0; i--)
+            value = (value << 8) | bytes[i];
+        return value;
+    }
+
+    /// <summary>Returns a collection object that reads and modifies a record in place.</summary>
+    /// <param name="kind">The record's kind.</param>
+    /// <param name="tag">The record's tag.</param>
+    /// <param name="block">The arena block that contains the record.</param>
+    /// <param name="start">The offset of the value in the block.</param>
+    /// <param name="capacity">The bytes available for the value.</param>
+    public static RedisObject Open(RecordKind kind, byte tag, byte[] block, int start, int capacity) => kind switch
+    {
+        RecordKind.Hash => HashValue.FromPack(new ListPack(block, start, capacity)),
+        RecordKind.SortedSet => SortedSetValue.FromPack(new ListPack(block, start, capacity)),
+        RecordKind.Integers => SetValue.FromIntegers(new IntSet(block, start, capacity)),
+        RecordKind.Set => SetValue.FromMembers(new ListPack(block, start, capacity)),
+        RecordKind.List => QuickList.FromPack(new ListPack(block, start, capacity), tag),
+        _ => throw new InvalidOperationException($"A record of kind {kind} is no collection."),
+    };
+}

@@ -1,0 +1,84 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Serializes hashes as RDB, as commands and into a digest.</summary>
+internal sealed class HashSerializer : ValueSerializer<HashValue>
+{
+    public static HashSerializer Instance { get; } = new();
+
+    public override ReadOnlySpan<byte> Name => "hash"u8;
+
+    protected override RdbType TypeOf(HashValue value, RdbDialect dialect) =>
+        dialect.HasFieldExpiries && value.Expiry is not null ? RdbType.HashMetadata
+        : value.Packed != null ? RdbType.HashListPack : RdbType.Hash;
+
+    protected override IEnumerable<bool>? Write(HashValue value, RdbDialect dialect, RdbOutput output)
+    {
+        ExpiryTable? times = dialect.HasFieldExpiries ? value.Expiry : null;
+        if (times is not null)
+        {
+            output.Int64LittleEndian(times.Earliest);
+        }
+        else if (value.Packed is { } pack)
+        {
+            output.String(pack.Bytes);
+            return null;
+        }
+
+        output.Length((ulong)value.Count);
+        return WriteFields(value, times, output);
+    }
+
+    protected override IEnumerable<bool>? Rebuild(HashValue value, byte[] key, RespWriter output)
+    {
+        if (value is not { Packed: null, Expiry: null })
+            return null;
+
+        HashValue hash = (HashValue)value.Freeze();
+        return ValueCommands.WriteMembers(key, "HSET", hash.Count, 2, next =>
+        {
+            HashField field = hash.FieldAt(next);
+            output.BulkString(field.Name);
+            output.BulkString(field.Value);
+        }, output);
+    }
+
+    protected override void Digest(HashValue value, RedisDigest digest)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        digest.Append(4);
+        for (HashCursor at = value.EnumerateFields(long.MinValue); at.MoveNext();)
+        {
+            RedisDigest pair = new();
+            ReadOnlySpan<byte> field = at.Field.AsText(scratch);
+            pair.Append(field);
+            bool expires = value.Expiry?.TimeOf(field) >= 0;
+            pair.Append(at.Value.AsText(scratch));
+            if (expires)
+                pair.Add("!!hexpire!!"u8);
+
+            digest.Add(pair);
+        }
+    }
+
+    private static IEnumerable<bool> WriteFields(HashValue hash, ExpiryTable? times, RdbOutput output)
+    {
+        for (int next = 0; next < hash.Count; next++)
+        {
+            WriteField(hash.FieldAt(next), times, output);
+            yield return true;
+        }
+    }
+
+    private static void WriteField(HashField field, ExpiryTable? times, RdbOutput output)
+    {
+        if (times is not null)
+        {
+            Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+            long time = times.TimeOf(field.Name.AsText(scratch));
+            output.Length(time < 0 ? 0 : (ulong)(time - times.Earliest + 1));
+        }
+
+        output.Element(field.Name);
+        output.Element(field.Value);
+    }
+}

@@ -1,0 +1,67 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Serializes lists as RDB, as commands and into a digest.</summary>
+internal sealed class ListSerializer : ValueSerializer<QuickList>
+{
+    public static ListSerializer Instance { get; } = new();
+
+    public override ReadOnlySpan<byte> Name => "list"u8;
+
+    protected override RdbType TypeOf(QuickList value, RdbDialect dialect) => RdbType.ListQuickList2;
+
+    protected override IEnumerable<bool>? Write(QuickList value, RdbDialect dialect, RdbOutput output)
+    {
+        output.Length((ulong)value.NodeCount);
+        if (value.Head is not { Next: null } only)
+            return WriteNodes(value, output);
+
+        WriteNode(only, output);
+        return null;
+    }
+
+    protected override IEnumerable<bool> Rebuild(QuickList value, byte[] key, RespWriter output) =>
+        WriteList(key, (QuickList)value.Freeze(), output);
+
+    protected override void Digest(QuickList value, RedisDigest digest)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        digest.Append(1);
+        for (QuickListCursor at = value.First; at.IsValid; at = at.Next())
+            digest.Append(at.Element.AsText(scratch));
+    }
+
+    private static IEnumerable<bool> WriteNodes(QuickList list, RdbOutput output)
+    {
+        for (QuickListNode? node = list.Head; node != null; node = node.Next)
+        {
+            WriteNode(node, output);
+            yield return true;
+        }
+    }
+
+    private static void WriteNode(QuickListNode node, RdbOutput output)
+    {
+        output.Length((ulong)(node.IsPlain ? RdbFormat.QuickListPlain : RdbFormat.QuickListPacked));
+        if (node.IsPlain)
+            output.Element(node.Pack[node.Pack.First]);
+        else
+            output.String(node.Pack.Bytes);
+    }
+
+    private static IEnumerable<bool> WriteList(byte[] key, QuickList list, RespWriter output)
+    {
+        ValueCommands.Delete(key, output);
+        for (QuickListCursor at = list.First; at.IsValid;)
+        {
+            int place = output.BeginDeferred();
+            output.BulkString("RPUSH"u8);
+            output.BulkString(key);
+            int words = 2;
+            for (; at.IsValid && output.Length < ValueCommands.PieceBytes; at = at.Next(), words++)
+                output.BulkString(at.Element);
+
+            output.EndDeferred(place, '*', words);
+            yield return true;
+        }
+    }
+}

@@ -1,0 +1,53 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Serializes sets as RDB, as commands and into a digest.</summary>
+internal sealed class SetSerializer : ValueSerializer<SetValue>
+{
+    public static SetSerializer Instance { get; } = new();
+
+    public override ReadOnlySpan<byte> Name => "set"u8;
+
+    protected override RdbType TypeOf(SetValue value, RdbDialect dialect) =>
+        value.Integers != null ? RdbType.SetIntSet : RdbType.Set;
+
+    protected override IEnumerable<bool>? Write(SetValue value, RdbDialect dialect, RdbOutput output)
+    {
+        if (value.Integers is { } integers)
+        {
+            output.String(integers.Bytes);
+            return null;
+        }
+
+        output.Length((ulong)value.Count);
+        if (!value.IsPacked)
+            return WriteMembers(value, output);
+
+        for (int next = 0; next < value.Count; next++)
+            output.Element(value[next]);
+
+        return null;
+    }
+
+    protected override IEnumerable<bool> Rebuild(SetValue value, byte[] key, RespWriter output)
+    {
+        SetValue set = (SetValue)value.Freeze();
+        return ValueCommands.WriteMembers(key, "SADD", set.Count, 1, next => output.BulkString(set[next]), output);
+    }
+
+    protected override void Digest(SetValue value, RedisDigest digest)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        digest.Append(2);
+        for (int i = 0; i < value.Count; i++)
+            digest.Add(value[i].AsText(scratch));
+    }
+
+    private static IEnumerable<bool> WriteMembers(SetValue set, RdbOutput output)
+    {
+        for (int next = 0; next < set.Count; next++)
+        {
+            output.Element(set[next]);
+            yield return true;
+        }
+    }
+}

@@ -1,0 +1,67 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Serializes sorted sets as RDB, as commands and into a digest.</summary>
+internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
+{
+    public static SortedSetSerializer Instance { get; } = new();
+
+    public override ReadOnlySpan<byte> Name => "zset"u8;
+
+    protected override RdbType TypeOf(SortedSetValue value, RdbDialect dialect) =>
+        value.Packed != null ? RdbType.SortedSetListPack : RdbType.SortedSet2;
+
+    protected override IEnumerable<bool>? Write(SortedSetValue value, RdbDialect dialect, RdbOutput output)
+    {
+        if (value.Packed is { } pack)
+        {
+            output.String(pack.Bytes);
+            return null;
+        }
+
+        output.Length((ulong)value.Count);
+        return dialect.IsDump ? WriteFromHighest(value.Table!, output) : WriteMembers(value.Table!.Members, output);
+    }
+
+    protected override IEnumerable<bool>? Rebuild(SortedSetValue value, byte[] key, RespWriter output) =>
+        value.Table?.Freeze().Members is not { } members ? null
+        : ValueCommands.WriteMembers(key, "ZADD", members.Count, 2, next =>
+        {
+            output.BulkDouble(members.ValueAt(next));
+            output.BulkString(members.KeyAt(next));
+        }, output);
+
+    protected override void Digest(SortedSetValue value, RedisDigest digest)
+    {
+        Span<byte> text = stackalloc byte[32];
+        digest.Append(3);
+        SortedSetCursor at = value.Count == 0 ? default : value.Seek(0);
+        for (int left = value.Count; left > 0; left--, at.MoveNext())
+        {
+            RedisDigest member = new();
+            member.Append(at.Member.AsText(text));
+            member.Append(text[..Numbers.FormatLongDouble(at.Score, text)]);
+            digest.Add(member);
+        }
+    }
+
+    private static IEnumerable<bool> WriteMembers(Dict<double> members, RdbOutput output)
+    {
+        for (int next = 0; next < members.Count; next++)
+        {
+            output.String(members.KeyAt(next));
+            output.Double(members.ValueAt(next));
+            yield return true;
+        }
+    }
+
+    private static IEnumerable<bool> WriteFromHighest(SortedSetTable table, RdbOutput output)
+    {
+        ScoreTreeCursor at = table.Count == 0 ? default : table.Order.Seek(table.Count - 1);
+        for (int left = table.Count; left > 0; left--, at.MovePrevious())
+        {
+            output.String(at.Member);
+            output.Double(at.Score);
+            yield return true;
+        }
+    }
+}

@@ -1,7 +1,0 @@
-namespace Redis.Server.Engine;
-
-/// <summary>The total memory of one value, which each of its parts updates.</summary>
-internal sealed class MemoryTally
-{
-    public long Bytes { get; set; }
-}

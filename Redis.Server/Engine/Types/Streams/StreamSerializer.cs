@@ -1,0 +1,181 @@
+using System.Globalization;
+using System.Text;
+
+namespace Redis.Server.Engine;
+
+/// <summary>Serializes streams as RDB, as commands and into a digest.</summary>
+internal sealed class StreamSerializer : ValueSerializer<StreamValue>
+{
+    public static StreamSerializer Instance { get; } = new();
+
+    public override ReadOnlySpan<byte> Name => "stream"u8;
+
+    /// <summary>Selects Redis 7.0's format, unless a DUMP payload needs a newer one to hold all the state.</summary>
+    protected override RdbType TypeOf(StreamValue value, RdbDialect dialect) =>
+        !dialect.IsDump ? RdbType.StreamListPacks2
+        : HasReleased(value) ? RdbType.StreamListPacks5
+        : value.Producers is null ? RdbType.StreamListPacks2
+        : RdbType.StreamListPacks4;
+
+    protected override IEnumerable<bool> Write(StreamValue value, RdbDialect dialect, RdbOutput output) =>
+        StreamRdb.Write(value, TypeOf(value, dialect), output);
+
+    protected override IEnumerable<bool>? Rebuild(StreamValue value, byte[] key, RespWriter output) =>
+        value is { Count: > 0, Producers: null } && !HasReleased(value)
+            ? WriteStream(key, (StreamValue)value.Freeze(), output) : null;
+
+    protected override void Digest(StreamValue value, RedisDigest digest)
+    {
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        digest.Append(6);
+        for (StreamCursor at = value.Range(StreamId.Min, StreamId.Max); at.MoveNext();)
+        {
+            digest.Append(Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,
+                $"{at.Id.Milliseconds}.{at.Id.Sequence}")));
+            while (at.MoveNextField())
+            {
+                digest.Append(at.Field.AsText(scratch));
+                digest.Append(at.Value.AsText(scratch));
+            }
+        }
+    }
+
+    private static bool HasReleased(StreamValue stream) => stream.Groups.Any(static group => group.ReleasedCount > 0);
+
+    private static IEnumerable<bool> WriteStream(byte[] key, StreamValue stream, RespWriter output)
+    {
+        ValueCommands.Delete(key, output);
+        StreamId from = StreamId.Min;
+        StreamId[] gone = PendingWithoutEntry(stream);
+        int added = 0;
+        while (WriteEntries(key, stream, ref from, gone, ref added, output))
+            yield return true;
+
+        foreach (StreamGroup group in stream.Groups)
+        {
+            output.ArrayHeader(7);
+            output.BulkString("XGROUP"u8);
+            output.BulkString("CREATE"u8);
+            output.BulkString(key);
+            output.BulkString(group.Name);
+            output.StreamId(group.LastDeliveredId);
+            output.BulkString("ENTRIESREAD"u8);
+            output.BulkInteger(group.EntriesRead);
+            foreach (StreamConsumer consumer in group.Consumers)
+            {
+                output.ArrayHeader(5);
+                output.BulkString("XGROUP"u8);
+                output.BulkString("CREATECONSUMER"u8);
+                output.BulkString(key);
+                output.BulkString(group.Name);
+                output.BulkString(consumer.Name);
+            }
+
+            for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+            {
+                WritePending(key, group, at.Current, output);
+                if (output.Length >= ValueCommands.PieceBytes)
+                    yield return true;
+            }
+        }
+
+        foreach (StreamId id in gone)
+        {
+            output.ArrayHeader(3);
+            output.BulkString("XDEL"u8);
+            output.BulkString(key);
+            output.StreamId(id);
+            if (output.Length >= ValueCommands.PieceBytes)
+                yield return true;
+        }
+
+        output.ArrayHeader(7);
+        output.BulkString("XSETID"u8);
+        output.BulkString(key);
+        output.StreamId(stream.LastId);
+        output.BulkString("ENTRIESADDED"u8);
+        output.BulkInteger(stream.EntriesAdded);
+        output.BulkString("MAXDELETEDID"u8);
+        output.StreamId(stream.MaxDeletedId);
+    }
+
+    /// <summary>
+    /// Finds the ids that are pending although their entries were trimmed or deleted. Only an existing entry can be
+    /// made pending, so these are added as temporary placeholders.
+    /// </summary>
+    private static StreamId[] PendingWithoutEntry(StreamValue stream)
+    {
+        SortedSet<StreamId> gone = [];
+        foreach (StreamGroup group in stream.EntriesAdded == stream.Count ? [] : stream.Groups)
+        {
+            for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+            {
+                if (!stream.Contains(at.Current.Id))
+                    gone.Add(at.Current.Id);
+            }
+        }
+
+        return [.. gone];
+    }
+
+    /// <summary>Writes one piece of the entries and placeholders. Returns false once all are written.</summary>
+    private static bool WriteEntries(
+        byte[] key, StreamValue stream, ref StreamId from, StreamId[] placeholders, ref int added, RespWriter output)
+    {
+        for (StreamCursor at = stream.Range(from, StreamId.Max); at.MoveNext();)
+        {
+            while (added < placeholders.Length && placeholders[added] < at.Id && output.Length < ValueCommands.PieceBytes)
+                WriteEmpty(key, placeholders[added++], output);
+
+            if (output.Length >= ValueCommands.PieceBytes)
+            {
+                from = at.Id;
+                return true;
+            }
+
+            output.ArrayHeader(3 + (2 * at.FieldCount));
+            output.BulkString("XADD"u8);
+            output.BulkString(key);
+            output.StreamId(at.Id);
+            while (at.MoveNextField())
+            {
+                output.BulkString(at.Field);
+                output.BulkString(at.Value);
+            }
+
+            from = at.Id.TryNext(out StreamId next) ? next : StreamId.Max;
+        }
+
+        while (added < placeholders.Length && output.Length < ValueCommands.PieceBytes)
+            WriteEmpty(key, placeholders[added++], output);
+
+        return added < placeholders.Length;
+    }
+
+    private static void WriteEmpty(byte[] key, StreamId id, RespWriter output)
+    {
+        output.ArrayHeader(5);
+        output.BulkString("XADD"u8);
+        output.BulkString(key);
+        output.StreamId(id);
+        output.BulkString(""u8);
+        output.BulkString(""u8);
+    }
+
+    private static void WritePending(byte[] key, StreamGroup group, in PendingEntry pending, RespWriter output)
+    {
+        output.ArrayHeader(12);
+        output.BulkString("XCLAIM"u8);
+        output.BulkString(key);
+        output.BulkString(group.Name);
+        output.BulkString(pending.ConsumerName);
+        output.BulkString("0"u8);
+        output.StreamId(pending.Id);
+        output.BulkString("TIME"u8);
+        output.BulkInteger(pending.DeliveryTime);
+        output.BulkString("RETRYCOUNT"u8);
+        output.BulkInteger(pending.DeliveryCount);
+        output.BulkString("FORCE"u8);
+        output.BulkString("JUSTID"u8);
+    }
+}

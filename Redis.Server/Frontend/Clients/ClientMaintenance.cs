@@ -1,0 +1,55 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Periodic maintenance of client connections. Ten times a second it enforces maxmemory-clients, retries subscriptions
+/// that wait for a leader, and takes INFO's samples. Once a second it closes connections that have exceeded the idle
+/// timeout or the soft output limit, and releases the buffers of quiet ones.
+/// </summary>
+internal sealed class ClientMaintenance(
+    ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sample, ServerOptions options,
+    ILogger logger)
+    : IDisposable
+{
+    private const int TicksPerSecond = 10;
+    private const int QuietMilliseconds = 2000;
+
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
+
+    private readonly ClientEviction _eviction = new(clients, options, logger);
+    private IDisposable? _clock;
+    private int _ticks;
+
+    public void Start() => _clock = Platform.Repeat("upkeep", Interval, OnTick);
+
+    public void Dispose() => _clock?.Dispose();
+
+    private void OnTick()
+    {
+        sample();
+        _eviction.Run();
+        subscriptions.OnTick();
+        role.OnTick();
+        if (++_ticks % TicksPerSecond == 0)
+            CloseIdleAndSlow();
+    }
+
+    private void CloseIdleAndSlow()
+    {
+        long idle = (long)options.ClientTimeout.TotalMilliseconds;
+        long now = Platform.TickCount;
+        foreach (ClientConnection client in clients.InAnyOrder)
+        {
+            if (idle > 0 && now - client.Session.LastActiveAt > idle && client.MayTimeOut)
+                client.Kill();
+            else
+                client.Local.KillIfTooSlow();
+
+            client.Requests.TrimExcess();
+            if (now - client.Session.LastActiveAt > QuietMilliseconds)
+                client.Output.TrimExcess();
+        }
+    }
+}

@@ -1,0 +1,50 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Replaces a file atomically. Symbolic links to the file stay valid. Its permissions are preserved, and so are its
+/// owner and group if this process may set them.
+/// </summary>
+internal static class AtomicFile
+{
+    /// <exception cref="IOException">
+    /// The write could not be made durable. The file has either its old or its new content.
+    /// </exception>
+    /// <exception cref="UnauthorizedAccessException">This process may not write the file.</exception>
+    public static void Write(string path, ReadOnlySpan<byte> content)
+    {
+        bool isLink = new FileInfo(path).LinkTarget is not null; // the file itself may have been deleted
+        string target = isLink ? File.ResolveLinkTarget(path, returnFinalTarget: true)!.FullName : path;
+        string temporary = $"{target}.new-{Environment.ProcessId}";
+        try
+        {
+            Create(temporary, File.Exists(target) && !OperatingSystem.IsWindows() ? target : null, content);
+            File.Move(temporary, target, overwrite: true);
+        }
+        catch
+        {
+            File.Delete(temporary);
+            throw;
+        }
+
+        new PosixDisk().SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(target))!);
+    }
+
+    private static void Create(string path, string? templatePath, ReadOnlySpan<byte> content)
+    {
+        FileStreamOptions options = new() { Mode = FileMode.Create, Access = FileAccess.Write };
+        if (templatePath is not null && !OperatingSystem.IsWindows())
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite; // private until the owner is set
+
+        using FileStream file = new(path, options);
+        file.Write(content);
+        if (templatePath is not null && !OperatingSystem.IsWindows())
+        {
+            FileOwner.Copy(templatePath, path);
+            File.SetUnixFileMode(file.SafeFileHandle, File.GetUnixFileMode(templatePath));
+        }
+
+        FileSync.Sync(file);
+    }
+}

@@ -1,0 +1,30 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Derives memory defaults from the GC heap limit, which is set when the process runs in a container. A process that
+/// exceeds the limit crashes, and since all nodes hold the same data, they would all crash at the same time.
+/// </summary>
+internal static class HeapBudget
+{
+    // The memory reserved for the server itself, without any data.
+    private const long BaselineBytes = 48 << 20;
+
+    private const int LogCacheDivisor = 24;
+
+    /// <summary>The GC heap hard limit in bytes; 0 if there is none.</summary>
+    public static long Limit =>
+        GC.GetConfigurationVariables().TryGetValue("GCHeapHardLimit", out object? limit) && limit is long bytes
+            ? bytes : 0;
+
+    /// <summary>Sets the defaults for a heap limit in bytes. A limit of 0 leaves them unchanged.</summary>
+    public static void Apply(ServerOptions options, long limit)
+    {
+        if (limit <= 0)
+            return;
+
+        options.HeapLimit = limit;
+        // Data gets half of the remaining heap. The other half is for garbage, requests and replies.
+        options.Data.SetDefaultMaxMemory(Math.Max(limit / 8, (limit - BaselineBytes) / 2));
+        options.Raft.CapDefaultLogMaxCacheSize(limit / LogCacheDivisor);
+    }
+}

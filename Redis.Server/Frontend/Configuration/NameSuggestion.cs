@@ -1,0 +1,44 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Suggests the intended name for a misspelled one ("Did you mean ...?").</summary>
+internal static class NameSuggestion
+{
+    private const string Prefix = "raft.";
+
+    /// <summary>Returns the closest name, or null if none is close enough.</summary>
+    public static string? Find(string typed, IEnumerable<string> names)
+    {
+        string wanted = typed.ToLowerInvariant().Replace('_', '-');
+        (string? name, int errors) = names
+            .Select(name => (name, name == Prefix + wanted ? 0 : EditDistance(wanted, name)))
+            .MinBy(guess => guess.Item2);
+        return errors <= Math.Min(2, typed.Length / 3) ? name : null;
+    }
+
+    /// <summary>
+    /// The edit distance: the number of insertions, deletions, substitutions and adjacent transpositions.
+    /// </summary>
+    private static int EditDistance(string one, string other)
+    {
+        int[,] errors = new int[one.Length + 1, other.Length + 1];
+        for (int i = 0; i <= one.Length; i++)
+        {
+            for (int j = 0; j <= other.Length; j++)
+            {
+                if (i == 0 || j == 0)
+                {
+                    errors[i, j] = i + j;
+                    continue;
+                }
+
+                bool isSame = one[i - 1] == other[j - 1];
+                int least = Math.Min(errors[i - 1, j - 1] + (isSame ? 0 : 1),
+                    Math.Min(errors[i - 1, j], errors[i, j - 1]) + 1);
+                bool isSwapped = i > 1 && j > 1 && one[i - 1] == other[j - 2] && one[i - 2] == other[j - 1];
+                errors[i, j] = isSwapped ? Math.Min(least, errors[i - 2, j - 2] + 1) : least;
+            }
+        }
+
+        return errors[one.Length, other.Length];
+    }
+}

@@ -1,0 +1,66 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>A constraint between the values of two options, checked at startup and on each CONFIG SET.</summary>
+/// <param name="First">The name of the first option.</param>
+/// <param name="Second">The name of the second option.</param>
+/// <param name="Validate">
+/// Returns an error that names both options if their current values conflict, otherwise null.
+/// </param>
+internal sealed record OptionConstraint(string First, string Second, Func<string?> Validate)
+{
+    public bool Involves(Option option) => option.Name == First || option.Name == Second;
+}
+
+/// <summary>Defines all constraints between two options.</summary>
+internal static class OptionConstraints
+{
+    /// <summary>
+    /// The options that name a file of the server. Relative paths are resolved against the data directory.
+    /// </summary>
+    private static readonly string[] Files =
+        ["raft.log-filename", "dbfilename", "aclfile", "logfile", "pidfile", "unixsocket"];
+
+    /// <summary>Two ports that must differ, unless they are 0.</summary>
+    public static OptionConstraint DistinctPorts(OptionTable table, string one, string other) =>
+        new(one, other, () => table.Find(one)!.Text is var port && port != "0" && port == table.Find(other)!.Text
+            ? $"{one} and {other} cannot both be {port}" : null);
+
+    public static IEnumerable<OptionConstraint> Create(ServerOptions options)
+    {
+        RaftSection raft = options.Raft;
+        yield return RequireLonger("raft.election-timeout", () => raft.ElectionTimeout, "raft.request-timeout",
+            () => raft.RequestTimeout);
+        yield return RequireLonger("raft.election-timeout", () => raft.ElectionTimeout, "raft.periodic-interval",
+            () => raft.PeriodicInterval);
+        foreach (string tls in (string[])["tls-cluster", "raft.tls-enabled"])
+        {
+            yield return new OptionConstraint(tls, "tls-port", () => options.PeersUseTls && options.Tls.Port == 0
+                ? $"{tls} needs a tls-port at which the other nodes reach this one" : null);
+        }
+
+        yield return DistinctPorts(options.Table, "port", "tls-port");
+        foreach ((string one, string other) in Combinations(Files))
+        {
+            yield return new OptionConstraint(one, other, () => PathOf(one) is { } path && path == PathOf(other)
+                ? $"{one} and {other} name the same file, {path}" : null);
+        }
+
+        string TextOf(string name) => options.Table.Find(name)!.Text;
+
+        // Several options may name the same device, such as /dev/null.
+        string? PathOf(string name) =>
+            TextOf(name) is { Length: > 0 } path && !path.StartsWith("/dev/", StringComparison.Ordinal)
+                ? options.ResolvePath(path) : null;
+    }
+
+    /// <summary>
+    /// Requires a timeout to exceed an interval. If the election timeout is not longer than the heartbeat and timer
+    /// intervals, followers start elections endlessly.
+    /// </summary>
+    private static OptionConstraint RequireLonger(string name, Func<TimeSpan> time, string interval, Func<TimeSpan> length) =>
+        new(name, interval, () => time() > length() ? null
+            : $"{name} ({time().TotalMilliseconds}) has to be longer than {interval} ({length().TotalMilliseconds}), better several times as long");
+
+    private static IEnumerable<(string One, string Other)> Combinations(string[] names) =>
+        names.SelectMany((one, i) => names.Skip(i + 1).Select(other => (one, other)));
+}

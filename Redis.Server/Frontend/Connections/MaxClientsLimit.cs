@@ -1,0 +1,47 @@
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Caps maxclients by the limit of open files, less a reserve. A node without a free file descriptor can neither write
+/// its log nor take a snapshot.
+/// </summary>
+internal sealed class MaxClientsLimit
+{
+    /// <summary>
+    /// The descriptors reserved in addition to those open at startup: for peers, log segments, snapshots, metrics
+    /// scrapes and connections beyond maxclients.
+    /// </summary>
+    public const int Reserve = 96 + OverflowConnections.MaxPending + OverflowConnections.UnixSocketReserve;
+
+    private const string Name = "maxclients";
+
+    private readonly long _maxClients;
+
+    /// <param name="options">The options that hold maxclients.</param>
+    /// <param name="limit">The process's limit of open files.</param>
+    /// <param name="used">The descriptors that are open now.</param>
+    /// <param name="logger">Gets a warning if maxclients is lowered.</param>
+    /// <exception cref="ConfigurationException">The limit leaves no descriptor for a client.</exception>
+    public MaxClientsLimit(ServerOptions options, long limit, int used, ILogger logger)
+    {
+        _maxClients = limit - used - Reserve;
+        if (_maxClients < 1)
+        {
+            throw new ConfigurationException("the system", 0, $"ulimit -n {limit}",
+                $"this is not enough for the server to start: it needs {used + Reserve} open files for itself, and one for each client");
+        }
+
+        if (options.MaxClients > _maxClients)
+        {
+            logger.LogWarning(
+                "maxclients is {Most} instead of {Wanted}, because the process may open {Limit} files: for more clients raise ulimit -n (LimitNOFILE=)",
+                _maxClients, options.MaxClients, limit);
+            options.Table.Set([(Name, $"{_maxClients}")]);
+        }
+
+        options.Table.OnApply(option => option.Name == Name, _ => options.MaxClients > _maxClients
+            ? $"The operating system is not able to handle the specified number of clients, try with {_maxClients}"
+            : null);
+    }
+}

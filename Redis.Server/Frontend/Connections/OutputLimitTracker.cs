@@ -1,0 +1,30 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>Checks one client's unsent bytes against client-output-buffer-limit.</summary>
+internal sealed class OutputLimitTracker
+{
+    private long _beyondSoftSince = -1;
+
+    /// <summary>
+    /// Whether <paramref name="waiting"/> bytes exceed the hard limit, or have exceeded the soft limit for too long.
+    /// </summary>
+    public bool Exceeds(in OutputBufferLimit limit, long waiting)
+    {
+        if (waiting > limit.EffectiveHardLimit)
+            return true;
+
+        if (limit.Soft == 0 || waiting <= limit.Soft)
+        {
+            _beyondSoftSince = -1;
+            return false;
+        }
+
+        long now = Platform.TickCount;
+        if (_beyondSoftSince < 0)
+            _beyondSoftSince = now;
+
+        return now - _beyondSoftSince > limit.SoftSeconds * 1000L;
+    }
+}

@@ -1,0 +1,75 @@
+using System.Diagnostics;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A sample of the node's memory use, in bytes. Redis's "used memory" is what maxmemory limits: here keys, values,
+/// their tables, scripts and functions. The rest of the process (garbage, log cache, buffers, runtime) appears in the
+/// allocator fields.
+/// </summary>
+internal sealed class MemoryUsage
+{
+    public MemoryUsage(ClientServices services)
+    {
+        using Process process = Process.GetCurrentProcess();
+        GCMemoryInfo heap = GC.GetGCMemoryInfo();
+        Used = services.UsedMemory;
+        OnceAnswers = services.Databases.StoredReplies.MemoryBytes;
+        Overhead = services.Databases.TableBytes + services.Scripts.Bytes + OnceAnswers;
+        Peak = Math.Max(services.Sampler.PeakMemory, Used);
+        Keys = services.Databases.Count;
+        Resident = process.WorkingSet64;
+        Allocated = GC.GetTotalMemory(forceFullCollection: false);
+        Committed = Math.Max(heap.TotalCommittedBytes, Allocated);
+        System = heap.TotalAvailableMemoryBytes;
+        Clients = services.Clients.BufferBytes;
+        LogCache = services.Host.Consensus.Read((_, log) => log.CacheBytes, 0L);
+        Limit = services.Options.Data.MaxMemory;
+        CachedScripts = services.Scripts.Cache.Bytes;
+        Functions = services.Scripts.Libraries.Bytes;
+    }
+
+    /// <summary>The memory that maxmemory limits.</summary>
+    public long Used { get; }
+
+    /// <summary>The part of <see cref="Used"/> taken by tables, scripts, functions and stored replies.</summary>
+    public long Overhead { get; }
+
+    /// <summary>The part of <see cref="Used"/> taken by the stored replies of RAFT.ONCE.</summary>
+    public long OnceAnswers { get; }
+
+    /// <summary>The part of <see cref="Used"/> taken by keys and values.</summary>
+    public long Dataset => Used - Overhead;
+
+    /// <summary>The highest value of <see cref="Used"/> since startup.</summary>
+    public long Peak { get; }
+
+    public long Keys { get; }
+
+    /// <summary>The resident set size of the process.</summary>
+    public long Resident { get; }
+
+    /// <summary>Objects on the managed heap, including garbage.</summary>
+    public long Allocated { get; }
+
+    /// <summary>The memory that the managed heap has committed.</summary>
+    public long Committed { get; }
+
+    /// <summary>The memory available to the process.</summary>
+    public long System { get; }
+
+    /// <summary>The buffers of client connections.</summary>
+    public long Clients { get; }
+
+    /// <summary>The log entries cached in memory.</summary>
+    public long LogCache { get; }
+
+    /// <summary>maxmemory.</summary>
+    public long Limit { get; }
+
+    /// <summary>The script cache.</summary>
+    public long CachedScripts { get; }
+
+    /// <summary>The function libraries.</summary>
+    public long Functions { get; }
+}

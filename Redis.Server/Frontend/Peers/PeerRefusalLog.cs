@@ -1,0 +1,66 @@
+using System.Collections.Concurrent;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Logs refused connections that may come from other nodes. Those retry constantly, so each peer is logged at most once
+/// a minute. Thread-safe.
+/// </summary>
+internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, ILogger logger)
+{
+    private const int MaxTrackedPeers = 1024;
+    private const int IntervalMilliseconds = 60_000;
+
+    private readonly ConcurrentDictionary<string, long> _loggedAt = new();
+
+    /// <summary>Logs a refused peer handshake.</summary>
+    /// <param name="address">The connection's remote address.</param>
+    /// <param name="reason">The error that the peer was sent.</param>
+    /// <param name="node">The peer's announced address, if it has authenticated.</param>
+    public void LogHandshake(string address, string reason, string? node = null)
+    {
+        if (ShouldLog(node ?? HostOf(address)))
+            logger.LogWarning("Refused a connection from another node at {Address}: {Reason}", address, reason);
+    }
+
+    /// <summary>
+    /// Logs a failed login if it names the user of nodes, because it may come from a joining node.
+    /// </summary>
+    public void LogLogin(string address, string user)
+    {
+        if (options.PeerCredentials is { } login && user == AclText.OfOption(login.User) && ShouldLog(HostOf(address)))
+        {
+            logger.LogWarning(
+                "Refused a login as '{User}' from {Address}: wrong password. Nodes log in as this user, too: if it was one, set the same raft.cluster-password on all of them",
+                user,
+                address);
+        }
+    }
+
+    /// <summary>Logs a TLS handshake with a missing or invalid certificate.</summary>
+    public void LogCertificate(string address, string reason)
+    {
+        if (ShouldLog(HostOf(address)))
+            logger.LogWarning("Refused a TLS connection from {Address}: {Reason}", address, reason);
+    }
+
+    private static string HostOf(string address) => address[..Math.Max(0, address.LastIndexOf(':'))];
+
+    private bool ShouldLog(string peer)
+    {
+        long now = ticks();
+        if (_loggedAt.Count >= MaxTrackedPeers)
+        {
+            foreach ((string known, long at) in _loggedAt)
+            {
+                if (now - at >= IntervalMilliseconds)
+                    _loggedAt.TryRemove(known, out _);
+            }
+        }
+
+        return _loggedAt.TryGetValue(peer, out long loggedAt)
+            ? now - loggedAt >= IntervalMilliseconds && _loggedAt.TryUpdate(peer, now, loggedAt)
+            : _loggedAt.Count < MaxTrackedPeers && _loggedAt.TryAdd(peer, now);
+    }
+}

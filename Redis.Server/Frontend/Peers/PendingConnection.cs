@@ -1,0 +1,64 @@
+using System.Net.Sockets;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A connection that may still be opening. A send waits until it is open, or fails with it. It records whether
+/// anything was sent, which decides between "the request was not executed" and "its outcome is unknown".
+/// </summary>
+internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarget
+{
+    private const int NothingSent = 0;
+    private const int Sent = 1;
+    private const int Abandoned = 2;
+
+    private int _isClosed;
+    private int _state = NothingSent;
+
+    /// <summary>Whether the peer was reached and refused the handshake.</summary>
+    public bool WasRefused => connecting.Exception?.InnerException is IOException
+    {
+        InnerException: not (SocketException or IOException { InnerException: SocketException }),
+    };
+
+    /// <summary>
+    /// Returns true if nothing has been sent. In that case nothing will be, even if the connection opens right now.
+    /// </summary>
+    public bool TryAbandon() => Interlocked.CompareExchange(ref _state, Abandoned, NothingSent) != Sent;
+
+    /// <summary>
+    /// Runs a <see cref="PeerSession"/> once the connection is open. A failure to open is a disconnect.
+    /// </summary>
+    public async Task ReceiveFramesAsync(int from, IPeerReceiver receiver, ILogger logger)
+    {
+        if (await TryOpenAsync().ConfigureAwait(false) is { } transport)
+            await PeerSession.RunAsync(transport, from, receiver, logger).ConfigureAwait(false);
+        else
+            receiver.Disconnected(from);
+    }
+
+    public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    {
+        Transport transport = await Platform.Share(connecting).ConfigureAwait(false);
+        ObjectDisposedException.ThrowIf(Interlocked.CompareExchange(ref _state, Sent, NothingSent) == Abandoned, this);
+        await transport.SendAsync(bytes).ConfigureAwait(false);
+    }
+
+    public void Shutdown() => Close();
+
+    public void Close()
+    {
+        if (Interlocked.Exchange(ref _isClosed, 1) == 0)
+            _ = CloseAsync();
+    }
+
+    private async Task CloseAsync() => (await TryOpenAsync().ConfigureAwait(false))?.Close();
+
+    private async Task<Transport?> TryOpenAsync()
+    {
+        Task<Transport> opening = Platform.Share(connecting);
+        await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return opening.IsCompletedSuccessfully ? opening.Result : null;
+    }
+}

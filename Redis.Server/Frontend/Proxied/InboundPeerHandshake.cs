@@ -1,0 +1,137 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Text;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// The inbound side of the <see cref="PeerHandshake"/>: validates RAFT.PEER, and then receives the peer's frames.
+/// </summary>
+internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose purpose, AclUser user,
+    ClientServices services)
+{
+    /// <summary>The negotiated protocol version.</summary>
+    public required int Version { get; init; }
+
+    /// <summary>Validates RAFT.PEER version cluster-id from to address [PROXY].</summary>
+    public static bool TryAccept(CommandArgs args, ClientConnection client,
+        [NotNullWhen(true)] out InboundPeerHandshake? introduction, out string refusal)
+    {
+        introduction = null;
+        ClientServices services = client.Services;
+        IServerHost host = services.Host;
+        if (!Numbers.TryParseInteger(args[1], out long version) || !Numbers.TryParseInteger(args[3], out long from)
+            || !Numbers.TryParseInteger(args[4], out long to))
+        {
+            refusal = "malformed handshake between nodes";
+            return false;
+        }
+
+        string clusterId = Encoding.Latin1.GetString(args[2]);
+        refusal = FindRefusal(args, client, version, clusterId, (int)from, to) ?? "";
+        PeerPurpose purpose = args.Count > 6 ? PeerPurpose.Proxy : PeerPurpose.Raft;
+        if (purpose == PeerPurpose.Raft && host.Consensus.IsStarted && clusterId != host.Self.ClusterId)
+            services.Membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
+
+        introduction = refusal.Length == 0
+            ? new InboundPeerHandshake((int)from, Encoding.Latin1.GetString(args[5]), purpose,
+                client.Session.Node ?? client.Session.User, services)
+            { Version = PeerHandshake.Negotiate(version) }
+            : null;
+        return introduction is not null;
+    }
+
+    /// <summary>
+    /// Receives frames until the connection ends. Closes it if its user loses the permission for RAFT.PEER, or its node
+    /// is removed from the cluster.
+    /// </summary>
+    public async Task RunAsync(Transport transport)
+    {
+        void CloseIfRevoked(AclUser changed)
+        {
+            if (changed == user
+                && (services.Users.Find(user.Name) != user
+                    || !user.Rights.Selectors.Exists(selector => selector.Commands.Has(ConnectionCommands.Peer))))
+            {
+                transport.Close();
+            }
+        }
+
+        void OnUserChanged(AclUser changed, AclRights before) => CloseIfRevoked(changed);
+
+        void OnMemberRemoved(int removed)
+        {
+            if (removed == from)
+                transport.Close();
+        }
+
+        services.Users.Deleted += CloseIfRevoked;
+        services.Users.Changed += OnUserChanged;
+        services.Membership.MemberRemoved += OnMemberRemoved;
+        try
+        {
+            if (services.Host.WasRemoved(from))
+                return; // removed after its handshake
+
+            await ReceiveAsync(transport).ConfigureAwait(false);
+        }
+        finally
+        {
+            services.Users.Deleted -= CloseIfRevoked;
+            services.Users.Changed -= OnUserChanged;
+            services.Membership.MemberRemoved -= OnMemberRemoved;
+        }
+    }
+
+    private Task ReceiveAsync(Transport transport)
+    {
+        if (purpose == PeerPurpose.Proxy)
+        {
+            return services.Host.Router is { } router
+                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from), services.Logger)
+                : Task.CompletedTask;
+        }
+
+        services.Host.Consensus.Connected(from, address);
+        return PeerSession.RunAsync(transport, from, services.Host.Consensus, services.Logger);
+    }
+
+    private static string? FindRefusal(
+        CommandArgs args, ClientConnection client, long version, string clusterId, int from, long to)
+    {
+        var host = client.Services.Host;
+        if (PeerHandshake.VersionRefusal(version, host.GroupVersion) is { } tooOld)
+            return tooOld;
+
+        // A node that is loading or joining has no RaftServer yet that could take messages.
+        if (!host.Consensus.IsStarted)
+        {
+            return host.Admission.State == NodeState.Loading
+                ? "this node is loading its data" : "this node is not a member of a cluster";
+        }
+
+        if (clusterId != host.Self.ClusterId)
+            return $"this node belongs to cluster {host.Self.ClusterId}, not to {clusterId}";
+
+        if (host.WasRemoved(from))
+            return $"{PeerHandshake.Removed["ERR ".Length..]}: it goes on without node {from}";
+
+        if (to != host.Self.NodeId && from != PeerHandshake.OtherGroup)
+            return $"this node is {host.Self.NodeId}, not {to}";
+
+        if (args.Count > 6 && !args.Is(6, "proxy"u8))
+            return $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes";
+
+        return FindTlsRefusal(client);
+    }
+
+    private static string? FindTlsRefusal(ClientConnection client)
+    {
+        ServerOptions options = client.Services.Options;
+        return !options.PeersUseTls ? null
+            : !client.TlsState.IsEncrypted ? "nodes of this cluster talk over TLS: set tls-cluster on all of them"
+            : options.Tls.AuthClients != TlsClientAuthentication.No && !client.TlsState.ShowedCertificate
+                ? "a node has to show a certificate"
+            : null;
+    }
+}

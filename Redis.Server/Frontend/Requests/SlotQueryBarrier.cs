@@ -1,0 +1,32 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Delays replies about hash slots until this node has caught up once after its start. While it replays its log, it
+/// would claim slots that have moved to other groups.
+/// </summary>
+internal sealed class SlotQueryBarrier(IApplyLoop application, IConsensus consensus, Func<bool> isSharded)
+{
+    private volatile bool _wasCaughtUp;
+
+    /// <summary>Writes the reply and returns true, or defers it and returns false.</summary>
+    public bool Answer(ClientConnection client, RespWriter reply, Action<RespWriter> answer)
+    {
+        if (_wasCaughtUp || !isSharded())
+        {
+            answer(reply);
+            return true;
+        }
+
+        if (consensus.ReadBarrier(Answered))
+            return false;
+
+        reply.Raw(Admission.NoLeader);
+        return true;
+
+        void Answered(bool isCaughtUp)
+        {
+            _wasCaughtUp |= isCaughtUp;
+            application.Complete(client.Requests, isCaughtUp ? answer : late => late.Raw(Admission.NoLeader));
+        }
+    }
+}

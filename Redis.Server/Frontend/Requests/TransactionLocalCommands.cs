@@ -1,0 +1,29 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>A local command in a transaction.</summary>
+/// <param name="Position">Its index among the queued commands.</param>
+/// <param name="Command">Its row of the command table.</param>
+/// <param name="Frame">The request as the client sent it.</param>
+internal readonly record struct QueuedLocalCommand(int Position, Command Command, byte[] Frame);
+
+/// <summary>
+/// The local commands of a transaction. They may contain passwords, so the log has redacted copies, and only the
+/// client's own node keeps and runs the originals.
+/// </summary>
+internal sealed class TransactionLocalCommands(IReadOnlyList<QueuedLocalCommand> parts)
+{
+    /// <summary>The commands, in the order of their positions.</summary>
+    public IReadOnlyList<QueuedLocalCommand> Parts => parts;
+
+    /// <summary>The original request at a position; null if the command there is not local.</summary>
+    public byte[]? At(int position)
+    {
+        foreach (QueuedLocalCommand part in parts)
+        {
+            if (part.Position == position)
+                return part.Frame;
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,72 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Backpressure for writes: while too many bytes wait to be committed, no client is read from, so that sockets fill
+/// instead of memory. Updated under the consensus lock; any thread may wait.
+/// </summary>
+/// <remarks>
+/// The wait has a deadline. If the backlog has not shrunk for raft.proxy-response-timeout, clients are read from again
+/// and their writes are refused, so that reads and administrative commands get through.
+/// </remarks>
+internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider time)
+{
+    // Far below what Raft refuses (RaftOptions.MaxUncommittedBytes).
+    private const long HighWatermark = 256L << 20;
+    private const long LowWatermark = HighWatermark / 2;
+
+    private volatile Completion? _capacity;
+    private long _largestWrite;
+    private long _backlog;
+    private long _shrankAt;
+    private long _heldBack;
+
+    /// <summary>How often clients were held back.</summary>
+    public long HoldCount => Volatile.Read(ref _heldBack);
+
+    /// <summary>Whether the deadline has passed, so that writes must be refused.</summary>
+    public bool IsOverdue { get; private set; }
+
+    /// <summary>Completes when clients may be read from.</summary>
+    public Task WaitForCapacityAsync() => _capacity is { } capacity ? capacity.Task : Task.CompletedTask;
+
+    /// <summary>Raises the watermarks by the largest write, so that a single one does not hold others back.</summary>
+    public void OnProposed(int bytes) => _largestWrite = Math.Max(_largestWrite, bytes);
+
+    /// <summary>Called after every step of Raft, including its ticks.</summary>
+    /// <param name="backlog">The bytes that wait to be committed.</param>
+    public void Update(long backlog)
+    {
+        _largestWrite = backlog > LowWatermark ? _largestWrite : 0;
+        if (_capacity is null && !IsOverdue)
+        {
+            if (backlog > HighWatermark + _largestWrite)
+            {
+                Volatile.Write(ref _heldBack, _heldBack + 1);
+                _shrankAt = time.GetTimestamp();
+                _capacity = new Completion();
+            }
+        }
+        else if (backlog <= LowWatermark + _largestWrite)
+        {
+            Release(isOverdue: false);
+        }
+        else if (backlog < _backlog)
+        {
+            _shrankAt = time.GetTimestamp();
+        }
+        else if (time.GetElapsedTime(_shrankAt) > timeout())
+        {
+            Release(isOverdue: true);
+        }
+
+        _backlog = backlog;
+    }
+
+    private void Release(bool isOverdue)
+    {
+        IsOverdue = isOverdue;
+        Interlocked.Exchange(ref _capacity, null)?.SetResult();
+    }
+}

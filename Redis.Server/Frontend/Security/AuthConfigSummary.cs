@@ -1,0 +1,55 @@
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A summary of a node's locally configured authentication. Nodes compare these summaries to detect mismatched
+/// configurations without revealing passwords.
+/// </summary>
+/// <param name="RequiresPassword">Whether clients must authenticate.</param>
+/// <param name="Digest">SHA-256 of the node's local users and their password hashes.</param>
+internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
+{
+    private const string Yes = "password";
+    private const string No = "nopass";
+
+    public IReadOnlyList<string> Words => [RequiresPassword ? Yes : No, Digest];
+
+    /// <param name="users">The users of this node.</param>
+    /// <param name="nodes">Names the user of nodes, which does not count.</param>
+    /// <param name="clusterId">Salts the digest.</param>
+    /// <param name="requirePass">The hash of a password: the demand as it would be with that as requirepass.</param>
+    public static AuthConfigSummary Of(UserDirectory users, RaftSection nodes, string clusterId, string? requirePass = null)
+    {
+        StringBuilder text = new(clusterId);
+        foreach (AclUser user in users.All)
+        {
+            bool isShared = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
+            bool isOfNodes = user.Name == AclText.OfOption(nodes.ClusterUser) && user != users.Default;
+            if (!isShared && !isOfNodes)
+            {
+                AclRights rights = user.Rights;
+                if (requirePass is not null && user == users.Default)
+                {
+                    rights = rights.Copy();
+                    rights.NeedsNoPassword = false;
+                    rights.Passwords.Add(requirePass);
+                }
+
+                text.Append('\n').AppendJoin(
+                    ' ', [user.Name, .. AclText.Flags(rights), .. rights.Passwords.Order(StringComparer.Ordinal)]);
+            }
+        }
+
+        return new AuthConfigSummary(!users.AllowsAnonymous || requirePass is not null,
+            Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text.ToString()))));
+    }
+
+    /// <summary>
+    /// Parses a peer's reply. Returns null if the reply has no summary, because the peer runs an older release or does
+    /// not know this node.
+    /// </summary>
+    public static AuthConfigSummary? Parse(IReadOnlyList<string> words) =>
+        words is [Yes or No, var digest] ? new AuthConfigSummary(words[0] == Yes, digest) : null;
+}

@@ -1,0 +1,24 @@
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>The earliest expiry in one of this node's certificate chains.</summary>
+/// <param name="Option">The option that names the chain: tls-cert-file or tls-client-cert-file.</param>
+/// <param name="Subject">The subject of the certificate that expires first.</param>
+/// <param name="ExpiresAt">The expiry time of that certificate, in UTC.</param>
+internal sealed record CertificateExpiry(string Option, string Subject, DateTime ExpiresAt)
+{
+    public static CertificateExpiry Of(string option, SslStreamCertificateContext identity, X509ChainPolicy trust)
+    {
+        X509Certificate2[] shown = [identity.TargetCertificate, .. identity.IntermediateCertificates];
+
+        // During CA rotation two certificates have the CA's name. One valid certificate is enough, so use the later
+        // expiry.
+        X509Certificate2? authority = trust.CustomTrustStore
+            .Where(one => one.SubjectName.RawData.AsSpan().SequenceEqual(shown[^1].IssuerName.RawData))
+            .MaxBy(one => one.NotAfter);
+        X509Certificate2 first = (authority is null ? shown : [.. shown, authority]).MinBy(one => one.NotAfter)!;
+        return new CertificateExpiry(option, first.Subject, first.NotAfter.ToUniversalTime());
+    }
+}

@@ -1,0 +1,52 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Warns when a certificate of this node has expired or expires soon: at startup, after a reload, and daily.
+/// </summary>
+internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExpiry>> terms, ILogger logger) : IDisposable
+{
+    private static readonly TimeSpan WarningPeriod = TimeSpan.FromDays(30);
+    private static readonly TimeSpan Day = TimeSpan.FromDays(1);
+    private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
+
+    private IReadOnlyList<CertificateExpiry> _known = [];
+    private DateTime _lastCheckedAt;
+    private ITimer? _timer;
+
+    public void Start() =>
+        _timer = Platform.Time.CreateTimer(_ => Check(DateTime.UtcNow), null, TimeSpan.Zero, Interval);
+
+    public void Dispose() => _timer?.Dispose();
+
+    /// <summary>Logs any warnings that are due. Not thread-safe.</summary>
+    public void Check(DateTime now)
+    {
+        IReadOnlyList<CertificateExpiry> current = terms();
+        if (ReferenceEquals(current, _known) && now - _lastCheckedAt < Day)
+            return;
+
+        (_known, _lastCheckedAt) = (current, now);
+        foreach (CertificateExpiry term in current)
+        {
+            if (term.ExpiresAt <= now)
+            {
+                logger.LogWarning(
+                    "{Option}: the certificate '{Subject}' expired on {End}. Other nodes and clients refuse this node: {Advice}",
+                    term.Option, term.Subject, CertificateCheck.FormatTime(term.ExpiresAt), Advice(term));
+            }
+            else if (term.ExpiresAt - now < WarningPeriod)
+            {
+                logger.LogWarning(
+                    "{Option}: the certificate '{Subject}' expires on {End}, in {Days} days. Then other nodes and clients refuse this node: {Advice}",
+                    term.Option, term.Subject, CertificateCheck.FormatTime(term.ExpiresAt), (int)(term.ExpiresAt - now).TotalDays,
+                    Advice(term));
+            }
+        }
+    }
+
+    private static string Advice(CertificateExpiry term) =>
+        $"write a new one and its key into files and CONFIG SET {term.Option} FILE {term.Option.Replace("cert", "key", StringComparison.Ordinal)} FILE";
+}

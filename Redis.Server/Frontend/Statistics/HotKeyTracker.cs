@@ -1,0 +1,149 @@
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// A HOTKEYS session, which finds the keys that cost this node the most CPU time or network bytes. A command's cost is
+/// divided among its keys. Apply thread only.
+/// </summary>
+internal sealed class HotKeyTracker
+{
+    private readonly List<KeyPosition> _keys = [];
+    private readonly HotKeyOptions _options;
+    private readonly TopKeys? _times;
+    private readonly TopKeys? _bytes;
+    private readonly long _startedAt = Platform.UtcNow.ToUnixTimeMilliseconds();
+    private readonly long _started = Platform.Timestamp;
+    private readonly Environment.ProcessCpuUsage _usedBefore = Environment.CpuUsage;
+    private Environment.ProcessCpuUsage _used;
+    private TimeSpan _duration;
+    private Costs _all;
+    private Costs _selected;
+    private Costs _sampled;
+
+    public HotKeyTracker(HotKeyOptions options)
+    {
+        _options = options;
+        _times = options.CountsTime ? new TopKeys() : null;
+        _bytes = options.CountsBytes ? new TopKeys() : null;
+    }
+
+    /// <summary>Whether tracking is still running. Reading it stops a session whose duration has elapsed.</summary>
+    public bool IsActive
+    {
+        get
+        {
+            if (field && _options.Seconds > 0 && Platform.ElapsedSince(_started).TotalSeconds >= _options.Seconds)
+                Stop();
+            return field;
+        }
+
+        private set;
+    } = true;
+
+    /// <summary>Stops tracking and keeps the results.</summary>
+    public void Stop()
+    {
+        _duration = Platform.ElapsedSince(_started);
+        _used = Environment.CpuUsage;
+        IsActive = false;
+    }
+
+    /// <summary>Records an executed command.</summary>
+    public void OnExecuted(Command command, CommandArgs args, long nanoseconds, long bytes)
+    {
+        if (!IsActive)
+            return;
+        _all.Add(nanoseconds, bytes);
+        _keys.Clear();
+        if (!KeyFinder.TryFind(command, args, _keys) || _keys.Count == 0
+            || !_options.Has(KeySlot.Of(args[_keys[0].Position])))
+        {
+            return;
+        }
+
+        _selected.Add(nanoseconds, bytes);
+        if (_options.Ratio > 1 && Random.Shared.NextInt64(_options.Ratio) > 0)
+            return;
+        _sampled.Add(nanoseconds, bytes);
+        foreach (KeyPosition key in _keys)
+        {
+            _times?.Add(args[key.Position], nanoseconds / _keys.Count);
+            _bytes?.Add(args[key.Position], bytes / _keys.Count);
+        }
+    }
+
+    /// <summary>HOTKEYS GET.</summary>
+    public void Write(RespWriter reply)
+    {
+        bool isActive = IsActive;
+        Environment.ProcessCpuUsage used = isActive ? Environment.CpuUsage : _used;
+        TimeSpan duration = isActive ? Platform.ElapsedSince(_started) : _duration;
+        bool hasSlots = _options.Slots is not null, isSampled = hasSlots && _options.Ratio > 1;
+        reply.ArrayHeader(1);
+        int header = reply.BeginDeferred();
+        int fields = 0;
+        Field("tracking-active"u8, isActive ? 1 : 0);
+        Field("sample-ratio"u8, _options.Ratio);
+        reply.BulkString("selected-slots"u8);
+        _options.WriteSlots(reply);
+        fields++;
+        if (isSampled)
+            Field("sampled-commands-selected-slots-us"u8, _sampled.Microseconds);
+        if (hasSlots)
+            Field("all-commands-selected-slots-us"u8, _selected.Microseconds);
+        Field("all-commands-all-slots-us"u8, _all.Microseconds);
+        if (isSampled)
+            Field("net-bytes-sampled-commands-selected-slots"u8, _sampled.Bytes);
+        if (hasSlots)
+            Field("net-bytes-all-commands-selected-slots"u8, _selected.Bytes);
+        Field("net-bytes-all-commands-all-slots"u8, _all.Bytes);
+        Field("collection-start-time-unix-ms"u8, _startedAt);
+        Field("collection-duration-ms"u8, (long)duration.TotalMilliseconds);
+        Field("total-cpu-time-user-ms"u8, (long)(used.UserTime - _usedBefore.UserTime).TotalMilliseconds);
+        Field("total-cpu-time-sys-ms"u8, (long)(used.PrivilegedTime - _usedBefore.PrivilegedTime).TotalMilliseconds);
+        if (_bytes is not null)
+            Field("total-net-bytes"u8, _bytes.Total);
+        if (_times is not null)
+            Keys("by-cpu-time-us"u8, _times, 1000);
+        if (_bytes is not null)
+            Keys("by-net-bytes"u8, _bytes, 1);
+        reply.EndDeferred(header, '%', fields);
+
+        void Field(ReadOnlySpan<byte> name, long value)
+        {
+            reply.BulkString(name);
+            reply.Integer(value);
+            fields++;
+        }
+
+        void Keys(ReadOnlySpan<byte> name, TopKeys keys, long unit)
+        {
+            (byte[] Key, long Cost)[] highest = [.. keys.Highest(_options.Count)];
+            reply.BulkString(name);
+            reply.ArrayHeader(highest.Length * 2);
+            foreach ((byte[] key, long cost) in highest)
+            {
+                reply.BulkString(key);
+                reply.Integer(cost / unit);
+            }
+
+            fields++;
+        }
+    }
+
+    private struct Costs
+    {
+        private long _nanoseconds;
+
+        public readonly long Microseconds => _nanoseconds / 1000;
+
+        public long Bytes { get; private set; }
+
+        public void Add(long nanoseconds, long bytes)
+        {
+            _nanoseconds += nanoseconds;
+            Bytes += bytes;
+        }
+    }
+}

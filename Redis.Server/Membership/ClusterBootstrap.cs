@@ -1,0 +1,53 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Bootstraps a cluster with this node as its only member; a restart in between resumes it. Data imported from a Redis
+/// file is in no log entry, so the bootstrap is complete only once that data is in a snapshot.
+/// </summary>
+internal sealed class ClusterBootstrap(
+    Consensus consensus, ServerApplyLoop application, GroupUpgrade upgrade, SharedOptions sharedOptions,
+    Func<Task> assignSlots, SnapshotManager snapshots, ServerOptions options)
+{
+    /// <summary>
+    /// Whether data may still be imported: the log has no writes and no other member, as after an interrupted INIT.
+    /// </summary>
+    public static bool MayImport(RaftLog log)
+    {
+        const int maxBootstrapEntries = 100;
+        if (log.Base.Index > 0 || log.Last.Index > maxBootstrapEntries)
+            return false;
+
+        for (long index = 1; index <= log.Last.Index; index++)
+        {
+            LogEntry entry = log.Slice(index, 1, long.MaxValue).Span[0];
+            if (entry.Type == EntryType.Application
+                || (entry.Type == EntryType.Configuration
+                    && ClusterConfiguration.Decode(entry.Payload.Span).Members.Count > 1))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    public async Task RunAsync(ReplicaFiles files, bool hasImported)
+    {
+        if (files.Log!.Last.Index == 0)
+            consensus.Step(server => server.Bootstrap(options.AdvertisedAddress));
+
+        while ((hasImported ? application.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L)) == 0)
+            await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
+
+        upgrade.ProposeIfDue();
+        sharedOptions.ProposeIfChanged(); // they must be in effect for a client's first command
+        await assignSlots().ConfigureAwait(false);
+        if (hasImported && await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)
+            throw new StorageException($"The imported data could not be saved as the first snapshot: {failure}");
+
+        consensus.Step(_ => files.Founded());
+    }
+}

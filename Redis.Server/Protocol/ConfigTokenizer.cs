@@ -1,0 +1,125 @@
+using System.Text;
+
+namespace Redis.Server.Protocol;
+
+/// <summary>
+/// Splits and quotes configuration lines by the rules of redis.conf. Double quotes allow the escapes \n \r \t \b \a and
+/// \xHH; single quotes allow \'. \xHH denotes one byte, so a non-ASCII character takes several.
+/// </summary>
+internal static class ConfigTokenizer
+{
+    /// <summary>Splits a line into words. Returns null if its quotes are unbalanced.</summary>
+    public static List<string>? Split(string line) => Split(line, static (_, _) => false);
+
+    /// <summary>
+    /// Splits a configuration file line and drops a trailing comment. A # does not start a comment in the first value,
+    /// or at the start of a longer word in user (a password hash) and rename-command.
+    /// </summary>
+    public static List<string>? SplitLine(string line) => Split(line, static (words, rest) =>
+        words.Count > 1 && rest[0] == '#'
+            && (rest.Length == 1 || char.IsWhiteSpace(rest[1])
+                || words[0].ToLowerInvariant() is not ("user" or "rename-command")));
+
+    private static List<string>? Split(string line, Func<List<string>, string, bool> isEnd)
+    {
+        List<string> words = [];
+        int at = 0;
+        while (true)
+        {
+            while (at < line.Length && char.IsWhiteSpace(line[at]))
+                at++;
+            if (at == line.Length || isEnd(words, line[at..]))
+                return words;
+            string? word = ReadWord(line, ref at);
+            if (word is null)
+                return null;
+            words.Add(word);
+        }
+    }
+
+    /// <summary>Quotes and escapes the text, if necessary, so that it parses as a single word.</summary>
+    public static string Quote(string text)
+    {
+        if (text.Length > 0 && text.All(IsPlain) && !ByteText.HasEscapedBytes(text))
+            return text;
+        StringBuilder quoted = new("\"");
+        for (int i = 0; i < text.Length; i++)
+        {
+            char c = text[i];
+            quoted.Append(c switch
+            {
+                '\\' or '"' => $"\\{c}",
+                '\n' => "\\n",
+                '\r' => "\\r",
+                '\t' => "\\t",
+                '\b' => "\\b",
+                '\a' => "\\a",
+                < ' ' or '\x7f' => $"\\x{(int)c:x2}",
+                _ when ByteText.IsEscapedByte(text, i) => $"\\x{(byte)c:x2}",
+                _ => c.ToString(),
+            });
+        }
+        return quoted.Append('"').ToString();
+    }
+
+    /// <summary>
+    /// Whether the text is non-empty and has no whitespace or control characters, so that it stays a single field in
+    /// output such as CLUSTER NODES.
+    /// </summary>
+    public static bool IsSingleWord(string text) =>
+        text.Length > 0 && !text.Any(c => char.IsWhiteSpace(c) || char.IsControl(c));
+
+    private static bool IsPlain(char c) =>
+        c > ' ' && !char.IsWhiteSpace(c) && c is not ('"' or '\'' or '\\' or '#' or '\x7f');
+
+    private static string? ReadWord(string line, ref int at)
+    {
+        StringBuilder word = new();
+        while (at < line.Length && !char.IsWhiteSpace(line[at]))
+        {
+            char c = line[at];
+            if (c is '"' or '\'')
+            {
+                if (!ReadQuoted(line, ref at, word))
+                    return null;
+                if (at < line.Length && !char.IsWhiteSpace(line[at]))
+                    return null;
+                break;
+            }
+            word.Append(c);
+            at++;
+        }
+        // Consecutive \x escapes may form one UTF-8 character, so decode the bytes again.
+        string text = word.ToString();
+        return ByteText.HasEscapedBytes(text) ? ByteText.Decode(ByteText.Encode(text)) : text;
+    }
+
+    private static bool ReadQuoted(string line, ref int at, StringBuilder word)
+    {
+        char quote = line[at++];
+        while (at < line.Length)
+        {
+            char c = line[at++];
+            if (c == quote)
+                return true;
+            if (c == '\\' && at < line.Length && (quote == '"' || line[at] == '\''))
+                word.Append(ReadEscape(line, ref at, quote));
+            else
+                word.Append(c);
+        }
+        return false;
+    }
+
+    private static char ReadEscape(string line, ref int at, char quote)
+    {
+        char c = line[at++];
+        if (quote == '\'')
+            return c;
+        if (c == 'x' && at + 1 < line.Length && char.IsAsciiHexDigit(line[at]) && char.IsAsciiHexDigit(line[at + 1]))
+        {
+            at += 2;
+            return ByteText.Decode([Convert.ToByte(line[(at - 2)..at], 16)])[0];
+        }
+        return c switch { 'n' => '\n', 'r' => '\r', 't' => '\t', 'b' => '\b', 'a' => '\a', _ => c };
+    }
+}

@@ -1,0 +1,160 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Takes a node through its <see cref="NodeState"/>s: it recovers the data directory, bootstraps a cluster, or starts
+/// as a new member of one.
+/// </summary>
+internal sealed class NodeStartup(
+    Consensus consensus, Admission admission, NodeIdentity self, RdbLoader loading,
+    ClusterBootstrap founding, ClusterMembership membership, LogEvents logEvents,
+    CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
+{
+    private readonly Completion _loaded = new();
+    private BackgroundThread? _restoring;
+
+    /// <summary>Null before <see cref="Open"/>.</summary>
+    public ReplicaFiles? Files => consensus.Replica.Files;
+
+    /// <summary>Completes when the data that was on disk at startup is loaded.</summary>
+    public Task Loaded => _loaded.Task;
+
+    /// <summary>The progress of the current load, or of the last one.</summary>
+    public LoadingProgress Loading => loading.Progress;
+
+    /// <summary>
+    /// Opens the data directory. If it is a member's, recovery begins in the background: clients get LOADING meanwhile,
+    /// and an error fails the node.
+    /// </summary>
+    /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
+    public void Open()
+    {
+        consensus.Replica.Open(new ReplicaFiles(options.Directory, options.Raft.LogFileName, options.DbFileName));
+        if (Files!.IsMember)
+        {
+            admission.State = NodeState.Loading;
+            _restoring = BackgroundThread.Start("restore", () => _ = RestoreAsync());
+        }
+        else
+        {
+            _loaded.TrySetResult();
+            logger.LogInformation("No cluster yet: waiting for RAFT.CLUSTER INIT or RAFT.CLUSTER JOIN");
+        }
+    }
+
+    /// <summary>
+    /// Bootstraps a cluster of this node alone. Data that a Redis or another cluster has left in the directory is
+    /// imported, and is in the first snapshot before any node can join. Called on the apply thread.
+    /// </summary>
+    /// <returns>The cluster's id, once the bootstrap is durable.</returns>
+    public async Task<string> InitAsync(string? clusterId)
+    {
+        NodeState before = admission.State;
+        admission.State = NodeState.Joining; // so that a concurrent INIT or JOIN is refused
+        try
+        {
+            string id = clusterId ?? ReplicaFiles.NewClusterId();
+            bool isImport = loading.HasData(Files!.Snapshots);
+            if (isImport)
+                await LoadForImportAsync().ConfigureAwait(false);
+
+            EnterCluster(id, options.Raft.Id > 0 ? options.Raft.Id : 1, isFounding: true);
+            await founding.RunAsync(Files, isImport).ConfigureAwait(false);
+            admission.State = NodeState.Up;
+            return id;
+        }
+        catch
+        {
+            admission.State = before;
+            throw;
+        }
+    }
+
+    /// <summary>Starts as the member that the leader has added for this node.</summary>
+    public void BecomeMember(string clusterId, int nodeId)
+    {
+        if (Files!.Snapshots.SetAside("before-join") is { } aside)
+            logger.LogWarning("This node has joined a cluster. The data that it had before is in {File}", aside);
+
+        EnterCluster(clusterId, nodeId, isFounding: false);
+        admission.State = NodeState.Up;
+    }
+
+    /// <summary>Cancels a recovery in progress. The files stay open.</summary>
+    public void Dispose()
+    {
+        loading.Dispose();
+        _restoring?.Join(options.Raft.ElectionTimeout);
+    }
+
+    /// <summary>Recovers the log and the snapshot, checks that they fit together, and starts Raft.</summary>
+    private async Task RestoreAsync()
+    {
+        try
+        {
+            ReplicaFiles files = Files!;
+            RaftLog log = OpenLog();
+            bool mayImport = ClusterBootstrap.MayImport(log);
+            bool hasData = files.Snapshots.Exists
+                || (mayImport && files.Identity.IsFounding && loading.HasData(files.Snapshots));
+            RaftSnapshot? snapshot =
+                hasData ? loading.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
+            StartServer(snapshot);
+            await membership.VerifyIdentityAsync().ConfigureAwait(false);
+            bool isImport = hasData && snapshot is null;
+            if (files.Identity.IsFounding || isImport)
+                await founding.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
+
+            admission.State = NodeState.Up;
+            _loaded.TrySetResult();
+            logger.LogInformation("Node {NodeId} of cluster {ClusterId} restored: log up to {Last}",
+                self.NodeId, self.ClusterId, log.Last);
+            if (log.Last.Index == 0)
+            {
+                logger.LogWarning("This node has joined its cluster, and knows no other member yet. "
+                    + "If it was at another address then, tell the leader: RAFT.NODE MOVE {NodeId} HOST:PORT",
+                    self.NodeId);
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The node stops.
+        }
+        catch (Exception exception)
+        {
+            bool canRejoin = !consensus.IsStarted
+                && await membership.CanRejoinAsync(exception, options.Raft.ElectionTimeout).ConfigureAwait(false);
+            fail(canRejoin ? new RejoinException(exception) : exception);
+        }
+    }
+
+    private void EnterCluster(string clusterId, int nodeId, bool isFounding)
+    {
+        Files!.Enter(clusterId, nodeId, isFounding);
+        OpenLog();
+        StartServer(null);
+    }
+
+    private RaftLog OpenLog()
+    {
+        RaftLog log = consensus.Replica.OpenLog();
+        logEvents.ListenTo(log);
+        return log;
+    }
+
+    private void StartServer(RaftSnapshot? snapshot)
+    {
+        consensus.Start(core.Current, snapshot);
+        options.Table.IsMember = true;
+    }
+
+    private async Task LoadForImportAsync()
+    {
+        admission.State = NodeState.Loading;
+        await Platform.Yield();
+        loading.Load(Files!.Snapshots, "", mayImport: true);
+    }
+}

@@ -1,0 +1,134 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Decides transactions with WATCH while a group has members of release 0.2.0, which do not know
+/// <see cref="ReplicatedWatches"/>. The leader decides before it appends the entry. It cannot know what the unapplied
+/// entries will do, so any that might change a watched key aborts the transaction. Called under the consensus lock.
+/// </summary>
+internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable table)
+{
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly List<KeyPosition> _keys = [];
+
+    /// <summary>Whether the keys that a client of the leader watches are certainly unchanged.</summary>
+    /// <remarks>
+    /// The applied index is read first. Every change up to it has marked the watch set, and later ones are found in the
+    /// log.
+    /// </remarks>
+    public bool AreUnchanged(WatchSet watches, RaftServer server, RaftLog log) =>
+        IsUntouched(watches, application.AppliedIndex, application.MovingWaiterCount > 0, log)
+            && !watches.AbortsExec && watches.EarliestExpiry >= server.NextEntryTime;
+
+    /// <summary>Whether the keys that a client of a follower watches are certainly unchanged.</summary>
+    public bool AreUnchanged(WatchCondition condition, RaftServer server, RaftLog log) =>
+        condition.Applied >= log.Base.Index && condition.Watches.EarliestExpiry >= server.NextEntryTime
+            && IsUntouched(condition.Watches, condition.Applied, condition.Moves || application.MovingWaiterCount > 0, log);
+
+    /// <summary>
+    /// The condition that a follower sends with the transaction; null if a watched key has changed already.
+    /// </summary>
+    public WatchCondition? ConditionOf(WatchSet watches)
+    {
+        WatchCondition condition = new(application.AppliedIndex, application.MovingWaiterCount > 0, watches);
+        return watches.AbortsExec ? null : condition;
+    }
+
+    /// <summary>Whether no entry after an index can change a watched key.</summary>
+    /// <param name="watches">The watched keys.</param>
+    /// <param name="applied">The index up to which they are known to be unchanged.</param>
+    /// <param name="moves">Whether a blocked command, such as BLMOVE, may change a key that no entry names.</param>
+    /// <param name="log">The leader's log.</param>
+    private bool IsUntouched(WatchSet watches, long applied, bool moves, RaftLog log)
+    {
+        long index = applied + 1;
+        while (index <= log.Last.Index)
+        {
+            ReadOnlySpan<LogEntry> entries = log.SliceIfIntact(index, int.MaxValue, long.MaxValue).Span;
+            if (entries.IsEmpty)
+                return false; // a damaged entry may have changed any key
+
+            foreach (ref readonly LogEntry entry in entries)
+            {
+                if (entry.Type == EntryType.Application && (moves || MayChange(watches, entry.Payload.Span)))
+                    return false;
+
+                index++;
+            }
+        }
+
+        return true;
+    }
+
+    private bool MayChange(WatchSet watches, ReadOnlySpan<byte> payload)
+    {
+        payload = ProposalIdPayload.Names.Unwrap(payload);
+        Envelope envelope = new(payload);
+        int database = envelope.Database;
+        payload = envelope.Request;
+        switch (payload[0])
+        {
+            case EntryPayload.Tick or EntryPayload.Unblock or EntryPayload.ScriptAnswer or EntryPayload.SessionEnded:
+                return false; // expiry is judged by the time of the transaction's own entry
+            case EntryPayload.Command:
+                return MayCommandChange(watches, payload, ref database, out _);
+            case EntryPayload.Transaction:
+                ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
+                while (!frames.IsEmpty)
+                {
+                    if (MayCommandChange(watches, frames, ref database, out int length))
+                        return true;
+
+                    frames = frames[length..];
+                }
+
+                return false;
+            default:
+                return true;
+        }
+    }
+
+    private bool MayCommandChange(WatchSet watches, ReadOnlySpan<byte> frames, ref int database, out int length)
+    {
+        _parser.Parse(frames, out length);
+        CommandArgs args = _parser.Args(frames[..length]);
+        Command? command = table.Lookup(args);
+        if (OnceCommand.WrapsCommand(command, args))
+        {
+            args = OnceCommand.Unwrap(command, args);
+            command = table.Lookup(args);
+        }
+
+        if (command?.Has(CommandTraits.Selects) == true)
+            database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
+
+        if (command is null || !command.EntersLog)
+            return false;
+
+        _keys.Clear();
+        if (command.Has(CommandTraits.EmptiesAll))
+            return watches.Databases.Any(static keys => keys.AnyExisted);
+
+        if (command.Has(CommandTraits.EmptiesDatabase))
+            return watches.GetKeys(database) is { AnyExisted: true };
+
+        if (command.ReachesOtherDatabaseIf?.Invoke(args) == true)
+            return true;
+
+        if ((command.Categories & AclCategories.Scripting) != 0 || !KeyFinder.TryFind(command, args, _keys))
+            return true; // a script may change keys it does not name
+
+        if (watches.GetKeys(database) is not { } watched)
+            return false;
+
+        foreach (KeyPosition key in _keys)
+        {
+            if ((key.Flags & KeyFlags.ReadOnly) == 0 && watched.Keys.Contains(args[key.Position]))
+                return true;
+        }
+
+        return false;
+    }
+}

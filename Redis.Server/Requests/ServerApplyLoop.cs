@@ -1,0 +1,295 @@
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server;
+
+/// <summary>What the apply loop reports to its node, on the apply thread.</summary>
+internal interface IApplyLoopHost : IRequestHost
+{
+    /// <summary>A batch has applied entries.</summary>
+    void OnApplied();
+
+    void OnConfigurationApplied(ClusterConfiguration configuration);
+}
+
+/// <summary>
+/// The server's apply loop: gives committed entries to the engine, and the outcomes of proposals and reads to
+/// <see cref="Responder"/>, one at a time and in order. Nothing else touches the keyspace or writes replies.
+/// </summary>
+internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
+{
+    private readonly IApplyLoopHost _host;
+    private readonly CommandRunner _runner;
+    private readonly CommandContext _context;
+    private readonly CommandMeter _meter;
+    private readonly Responder _responder;
+    private long _nextDue = long.MaxValue;
+
+    public ServerApplyLoop(CommandRunner runner, CommandMeter meter, UserDirectory users, IApplyLoopHost host)
+        : base("application", ApplyThreading.Inline)
+    {
+        _host = host;
+        _runner = runner;
+        _context = runner.Context;
+        _meter = meter;
+        _responder = new Responder(this, runner, meter, host);
+        Blocked = new BlockedRequests(this, _context, _responder, users, host);
+        ScriptAnswers = new ScriptAnswers(_context.Scripts.Monitor, host);
+        _context.Scripts.Monitor.Host = new ScriptHost(this, runner, _responder, ScriptAnswers, meter, host);
+        _context.CallMeter = meter;
+    }
+
+    public BlockedRequests Blocked { get; }
+
+    public ScriptAnswers ScriptAnswers { get; }
+
+    /// <summary>raft.log-delay-apply: a sleep before each entry. Any thread.</summary>
+    public TimeSpan ApplyDelay { get; set; }
+
+    public int BlockedClients => Blocked.Count;
+
+    public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
+
+    /// <summary>
+    /// The cluster time at which a key expires or a blocked command times out next; long.MaxValue if none does. Any
+    /// thread.
+    /// </summary>
+    public long NextDueTime => Volatile.Read(ref _nextDue);
+
+    /// <summary>The blocked commands of all nodes. Any thread.</summary>
+    public int WaiterCount => _context.Databases.Blocked.Count;
+
+    /// <summary>The blocked commands that will change another key than the one they wait for. Any thread.</summary>
+    public int MovingWaiterCount => _context.Databases.Blocked.SecondKeyWriters;
+
+    public void Add(in Work work)
+    {
+        if (work.Kind == WorkKind.Apply)
+        {
+            PayloadBlock.Retain(work.Entry.Payload); // the log may release it before it is applied
+            ScriptAnswers.OnCommitted(work.Entry);
+        }
+
+        Enqueue(work);
+    }
+
+    public override void Enqueue(Action action) => Enqueue(Work.Run(action));
+
+    public void Complete(RequestStream stream, Action<RespWriter> write) =>
+        Post(() => _responder.Complete(stream, write));
+
+    /// <summary>Runs an action after the replies that the running work writes or posts have been sent.</summary>
+    public void AfterReplies(Action action) => Post(() => Post(() =>
+    {
+        _responder.Flush();
+        action();
+    }));
+
+    /// <summary>Returns a little of the memory of removed keys to the system.</summary>
+    public void GiveBackMemory()
+    {
+        if (_context.Databases.IsFragmented)
+            Post(_context.Databases.Defragment);
+    }
+
+    public void RunLocally(Command command, CommandArgs args, int database) =>
+        _runner.RunLocally(command, args, database, LastApplied.Position, ClusterTime);
+
+    public void Unwatch(WatchSet watches) => _context.Databases.Unwatch(watches);
+
+    public void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead) =>
+        _responder.Push(stream, message, isAhead);
+
+    public bool Unblock(RequestStream stream, UnblockReason reason) => Blocked.Unblock(stream, reason);
+
+    /// <summary>A snapshot has replaced the state. On the apply thread, or before the first work.</summary>
+    public void OnSnapshotInstalled(RaftSnapshot snapshot)
+    {
+        _context.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
+        ScriptAnswers.Resume(isStateComplete: true);
+        _context.Observe(snapshot.Configuration);
+    }
+
+    /// <summary>The snapshot that was to replace the state was rejected. Apply thread only.</summary>
+    public void OnSnapshotRejected() => ScriptAnswers.Resume(isStateComplete: !ScriptAnswers.IsStale);
+
+    protected override void Dispose(bool disposing)
+    {
+        ScriptAnswers.Abandon();
+        base.Dispose(disposing);
+    }
+
+    protected override void OnBatchStarting(bool isInline)
+    {
+        _meter.Pause();
+        if (_responder.Unfinished is { } unfinished)
+        {
+            _responder.Unfinished = null;
+            _responder.Advance(unfinished, isInline);
+        }
+    }
+
+    protected override int Prefetch(ReadOnlySpan<Work> upcoming)
+    {
+        int count = Math.Min(upcoming.Length, Engine.Prefetch.MaxKeys);
+        if (!KeyPrefetcher.PaysFor(count))
+            return count;
+
+        foreach (ref readonly Work work in upcoming[..count])
+        {
+            if (work.Kind == WorkKind.Apply && work.Entry.Type == EntryType.Application)
+                _runner.Prefetcher.Note(work.Entry.Payload.Span, work.Entry.Id.Position);
+            else if (work.Kind == WorkKind.ConfirmReads && work.Stream!.Head is { State: RequestState.Confirming } read)
+                _runner.Prefetcher.Note(read.Payload.Span, default);
+        }
+
+        _runner.Prefetcher.Fetch();
+        return count;
+    }
+
+    protected override WorkResult Execute(in Work work, bool isInline)
+    {
+        switch (work.Kind)
+        {
+            case WorkKind.Apply when !TryApply(work, isInline):
+                return WorkResult.NeedsDedicatedThread;
+            case WorkKind.ConfirmReads:
+                work.Stream!.ConfirmedThrough = work.Number;
+                break;
+            case WorkKind.LoseWrite:
+                work.Stream!.LoseWrite(work.Number);
+                break;
+            case WorkKind.LoseReads:
+                work.Stream!.LoseReads(work.Number);
+                break;
+            case WorkKind.Resolve:
+                work.Stream!.Resolve(work.Number, work.Entry.Payload);
+                break;
+        }
+
+        if (work.Stream is { } stream)
+            _responder.Advance(stream, isInline);
+
+        if (work.Action is { } action)
+        {
+            action();
+            _meter.Pause();
+        }
+
+        return _responder.Unfinished is null ? WorkResult.Done : WorkResult.EndBatch;
+    }
+
+    protected override void OnBatchCompleted(bool hasApplied)
+    {
+        _responder.EndBatch();
+        if (hasApplied)
+        {
+            Volatile.Write(ref _nextDue, _context.NextDueTime);
+            _host.OnApplied();
+        }
+    }
+
+    /// <summary>Returns false, without applying it, if the entry is too slow for a network thread.</summary>
+    private bool TryApply(in Work work, bool isInline)
+    {
+        if (ScriptAnswers.IsStale)
+        {
+            Skip(work);
+            return true;
+        }
+
+        if (ApplyDelay > TimeSpan.Zero)
+        {
+            if (isInline)
+                return false;
+
+            Platform.Sleep((int)Math.Ceiling(ApplyDelay.TotalMilliseconds));
+            _meter.Pause();
+        }
+
+        LogEntry entry = work.Entry;
+        RequestStream? stream = work.Stream;
+        ClientRequest? request = stream is null ? null : _responder.AdvanceTo(stream, work.Number, entry.Time);
+        _responder.BeginReply(stream);
+        _context.Waiting.SessionId = work.Proposal.Session;
+        _context.Proposals.Add(work.Proposal.Session, work.Proposal.Sequence);
+        if (entry.Type != EntryType.Application)
+        {
+            ApplyRaftEntry(entry);
+        }
+        else if (!_runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments)
+            && isInline)
+        {
+            return false;
+        }
+        else
+        {
+            _runner.Apply(entry, stream);
+            if (!ScriptAnswers.OnApplied(entry))
+            {
+                Skip(work);
+                return true;
+            }
+        }
+
+        SetApplied(entry.Id, entry.Time);
+        if (request is not null)
+            Answer(stream!, request, entry);
+        else if (_context.Waiting.IsWaiting)
+            Blocked.Reconciler?.OnWaiterWithoutClient(work.Proposal.Session);
+
+        PayloadBlock.Release(entry.Payload);
+        return true;
+    }
+
+    /// <summary>A leader's first entry, or a change of members.</summary>
+    private void ApplyRaftEntry(in LogEntry entry)
+    {
+        _runner.Observe(entry);
+        if (entry.Type == EntryType.Configuration)
+        {
+            ClusterConfiguration members = ClusterConfiguration.Decode(entry.Payload.Span);
+            _context.Observe(members);
+            _host.OnConfigurationApplied(members);
+        }
+    }
+
+    /// <summary>Sends the reply to the write that was just applied, unless it has to wait for something more.</summary>
+    private void Answer(RequestStream stream, ClientRequest write, in LogEntry entry)
+    {
+        if (_runner.IsUndecided)
+        {
+            // This node has tracked the watched keys up to this entry, and all nodes do from here on.
+            write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
+            if (!write.Watches!.AbortsExec)
+            {
+                stream.ForgetEntry(write.Number);
+                _host.Consensus.ProposeAgain(stream, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
+                return;
+            }
+
+            _context.Reply.NullArray();
+        }
+        else if (_context.Waiting.IsWaiting)
+        {
+            Blocked.Add(entry.Id.Position, stream, write, entry.Payload);
+            return;
+        }
+        else if (_context.Slots is not null && (_responder.TryRedirect(stream, entry.Payload)
+            || _host.Router?.TryHoldReply(stream, _context.Reply) == true))
+        {
+            return;
+        }
+
+        if (!_responder.TryDelayNewPassword(stream, write, entry.Time))
+            _responder.EndReply(stream, write);
+    }
+
+    /// <summary>Drops an entry that the snapshot which is about to replace the state contains.</summary>
+    private static void Skip(in Work work)
+    {
+        PayloadBlock.Release(work.Entry.Payload);
+        work.Stream?.LoseWrite(work.Number);
+    }
+}

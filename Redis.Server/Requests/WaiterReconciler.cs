@@ -1,0 +1,162 @@
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Reconciles the waiters in the replicated state with the clients that wait for them. A waiter without a client would
+/// take the next element, which would be lost. Any proposal can fail, so a waiter's removal is proposed for as long as
+/// the state has it. Apply thread only, except for <see cref="OnTick"/>.
+/// </summary>
+/// <remarks>
+/// Each node removes its own waiters, including those of its earlier sessions, and confirms the rest after an election
+/// (<see cref="BlockingCommands.BeginTerm"/>). The leader removes those of nodes that do not answer.
+/// </remarks>
+internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus consensus, NodeIdentity self,
+    CommandContext context, RaftSection options, TimeProvider time) : IWaiterReconciler
+{
+    // Milliseconds.
+    private const int Interval = 500;
+
+    private readonly HashSet<EntryPosition> _beingRemoved = [];
+    private readonly StallTimer _cutOff = new(time);
+    private readonly StallTimer _overdue = new(time);
+    private Dictionary<EntryPosition, long> _dueAt = [];
+    private bool _isConfirming;
+    private bool _hasSuspendedOrphans;
+    private int _isPosted;
+    private long _nextCheck;
+
+    private BlockedClients Blocked => context.Databases.Blocked;
+
+    private BlockedRequests Requests => application.Blocked;
+
+    /// <summary>Called at each tick of the Raft clock.</summary>
+    public void OnTick()
+    {
+        bool isCutOff = _cutOff.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
+        long now = time.Milliseconds();
+        if ((now < _nextCheck && !isCutOff) || Blocked.Count == 0)
+            return;
+
+        _nextCheck = now + Interval;
+        application.Post(() =>
+        {
+            AbandonStalledWaits(isCutOff);
+            Reconcile();
+            RemoveWaitersOfSilentNodes();
+        });
+    }
+
+    public void ReconcileSoon()
+    {
+        if (Interlocked.Exchange(ref _isPosted, 1) == 0)
+            application.Post(Reconcile);
+    }
+
+    public void OnWaiterWithoutClient(long session)
+    {
+        if (ProposalHeader.NodeOf(session) == self.NodeId)
+            ReconcileSoon();
+    }
+
+    public void Remove(EntryPosition waiter, UnblockReason reason)
+    {
+        if (!_beingRemoved.Add(waiter))
+            return;
+
+        if (!consensus.ProposeQueued(UnblockPayload.Build(waiter, reason), OnCompleted))
+            _beingRemoved.Remove(waiter);
+
+        void OnCompleted(ProposalFate fate)
+        {
+            _beingRemoved.Remove(waiter);
+            if (_hasSuspendedOrphans && _beingRemoved.Count == 0 && fate == ProposalFate.Committed)
+                ReconcileSoon(); // the confirmation of the other waiters has waited for this
+        }
+    }
+
+    private void Reconcile()
+    {
+        Volatile.Write(ref _isPosted, 0);
+        long session = consensus.Session;
+        if (session == 0)
+            return;
+
+        // A waiter without a proposal id belongs to the leader that appended it.
+        long ownTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
+        bool needsConfirmation = false;
+        _hasSuspendedOrphans = false;
+        foreach (BlockedClient waiter in Blocked.InOrderOfArrival)
+        {
+            if (waiter.IncarnationId != session && (waiter.IncarnationId != 0 || waiter.Id.Term != ownTerm))
+            {
+                needsConfirmation |= waiter.Node == self.NodeId; // the confirmation removes those of earlier sessions
+            }
+            else if (Requests.ReasonToRemove(waiter.Id) is { } reason)
+            {
+                _hasSuspendedOrphans |= waiter.IsSuspended;
+                Remove(waiter.Id, reason);
+            }
+            else
+            {
+                needsConfirmation |= waiter.IsSuspended;
+            }
+        }
+
+        if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
+            _isConfirming = consensus.ProposeQueued(SessionEndedPayload.Build(self.NodeId, session), OnConfirmed);
+    }
+
+    private void OnConfirmed(ProposalFate fate)
+    {
+        _isConfirming = false;
+        if (fate == ProposalFate.Committed)
+            ReconcileSoon(); // there may have been another election meanwhile
+    }
+
+    /// <summary>
+    /// Only an entry ends a wait. Clients get an error, and can try another node, when this one has had no leader for
+    /// raft.proxy-response-timeout, or their own timeout passed that long ago.
+    /// </summary>
+    private void AbandonStalledWaits(bool isCutOff)
+    {
+        // Timeouts are measured by the monotonic clock, since this node's wall clock may differ from the leader's.
+        long now = time.Milliseconds();
+        Dictionary<EntryPosition, long> dueAt = [];
+        foreach ((EntryPosition id, _) in Requests.Clients)
+        {
+            if (Blocked.Find(id) is { Deadline: < long.MaxValue } waiter)
+                dueAt[id] = _dueAt.GetValueOrDefault(id, now + (waiter.Deadline - application.ClusterTime));
+        }
+
+        _dueAt = dueAt;
+        EntryPosition[] overdue = [.. dueAt.Where(wait => wait.Value < now).Select(static wait => wait.Key).Order()];
+        bool hasStalled = _overdue.HasExpired(overdue.FirstOrDefault().Index, options.ProxyResponseTimeout);
+        EntryPosition[] abandoned = isCutOff ? [.. Requests.Clients.Select(static wait => wait.Key)]
+            : hasStalled ? overdue : [];
+        foreach (EntryPosition id in abandoned)
+            Requests.Abandon(id);
+    }
+
+    /// <summary>
+    /// The leader notices a closed connection at once. This finds the other failures, such as a loss of power.
+    /// </summary>
+    private void RemoveWaitersOfSilentNodes()
+    {
+        if (consensus.State.Role != RaftRole.Leader)
+            return;
+
+        HashSet<int> nodes = [.. Blocked.InOrderOfArrival
+            .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != self.NodeId).Select(static waiter => waiter.Node)];
+        if (nodes.Count == 0)
+            return;
+
+        nodes.ExceptWith(consensus.Read(static (server, _) => Answering(server), []));
+        foreach (int node in nodes)
+            consensus.ProposeAsLeader(SessionEndedPayload.Build(node, currentSession: 0), static _ => { });
+    }
+
+    private static IEnumerable<int> Answering(RaftServer server) =>
+        [.. server.Status().Peers.Where(peer => peer.Silence < server.Options.ElectionTimeout).Select(peer => peer.Id)];
+}

@@ -1,0 +1,215 @@
+using System.Buffers.Binary;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Raft.Storage;
+
+namespace Redis.Server;
+
+/// <summary>
+/// Loads an RDB file, at startup or when the leader has sent one. A background thread reads it into a second set of
+/// databases, so the apply loop keeps answering INFO and similar commands, and only swaps the databases at the end.
+/// </summary>
+internal sealed class RdbLoader(CommandContext context, ServerApplyLoop application, ServerOptions options,
+    ILogger logger) : IDisposable
+{
+    private const int ChecksumLength = 8;
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
+
+    private readonly CancellationTokenSource _stop = new();
+    private readonly IInitialData[] _initialData =
+        [.. options.Modules.Select(module => module.CreateInitialData(options, context, logger))
+            .OfType<IInitialData>()];
+
+    /// <summary>The progress of the current load, or of the last one.</summary>
+    public LoadingProgress Progress { get; private set; } = LoadingProgress.None;
+
+    /// <summary>Whether the directory has data that a new cluster can import.</summary>
+    public bool HasData(SnapshotStore store) => store.Exists || _initialData.Any(data => data.Exists);
+
+    /// <summary>
+    /// Replaces the state by the store's file, or by the files of a Redis. The old state is freed first, so that memory
+    /// never holds both. Must not be called on the apply thread.
+    /// </summary>
+    /// <param name="store">Holds the file.</param>
+    /// <param name="clusterId">The cluster that the snapshot must belong to.</param>
+    /// <param name="mayImport">
+    /// Whether the data of a Redis or of another cluster is accepted too, to bootstrap a cluster with.
+    /// </param>
+    /// <returns>The snapshot's metadata; null for imported data, which has no position in the log.</returns>
+    /// <exception cref="StorageException">
+    /// The file is damaged, belongs to another cluster, or holds an unsupported type.
+    /// </exception>
+    public RaftSnapshot? Load(SnapshotStore store, string clusterId, bool mayImport = false)
+    {
+        if (mayImport && TryLoadInitialData(store))
+            return null;
+
+        SnapshotFields? fields = null;
+        try
+        {
+            using Stream file = store.OpenRead();
+            ulong checksum = ReadChecksum(file);
+            fields = ReadFields(store, clusterId, mayImport);
+            Load(file, store.Path, fields);
+            if (fields is null)
+                return null;
+
+            SnapshotId id = new(fields.Last, store.Size, checksum);
+            return new RaftSnapshot(id, fields.Time, fields.Configuration);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
+        {
+            bool isWhole = IsUndamaged(store, exception);
+            throw mayImport && fields is null
+                ? isWhole ? SnapshotRefusedException.OfUnsupported(store.Path, exception)
+                    : SnapshotRefusedException.OfDamagedCopy(store.Path, exception)
+                : isWhole ? SnapshotRefusedException.OfNewerVersion(store.Path, exception)
+                    : new SnapshotDamagedException(store.Path, exception);
+        }
+    }
+
+    /// <summary>Whether a received file has the size and the checksum that the leader announced.</summary>
+    public static bool IsIntact(Stream file, SnapshotId id) =>
+        file.Length == id.Size && ComputeChecksum(file) == id.Checksum;
+
+    /// <summary>Cancels a load in progress.</summary>
+    public void Dispose() => _stop.Cancel();
+
+    /// <summary>Loads an RDB file, and returns its length. In an append-only file, commands follow it.</summary>
+    private long Load(Stream file, string path, SnapshotFields? fields)
+    {
+        RdbReader reader = new(file, context.Options)
+        {
+            KeyRead = new LoadingDelay(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
+            Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
+            DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,
+        };
+        Databases loaded = new() { Now = fields?.Time ?? Platform.UnixMilliseconds };
+        Progress = new LoadingProgress(reader, file.Length);
+        application.Invoke(context.Databases.Flush);
+        using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
+            reader.Load(loaded, _stop.Token);
+
+        application.Invoke(() => Adopt(loaded, reader.Extras));
+        logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
+            Platform.UnixMilliseconds - Progress.StartedAt);
+        return reader.Offset;
+    }
+
+    /// <summary>Lets modules load another server's files. A snapshot that this server wrote always wins.</summary>
+    private bool TryLoadInitialData(SnapshotStore store)
+    {
+        if (store.Exists && IsOwnSnapshot(store))
+            return false;
+
+        InitialLoad load = new(store.Exists ? store.Path : null, LoadBase, application.Invoke, _stop.Token);
+        try
+        {
+            return _initialData.Any(data => data.TryLoad(load));
+        }
+        catch
+        {
+            application.Invoke(() => Adopt(new Databases { Now = Platform.UnixMilliseconds }, []));
+            throw;
+        }
+    }
+
+    private static bool IsOwnSnapshot(SnapshotStore store)
+    {
+        using Stream file = store.OpenRead();
+        RdbReader reader = new(file, new DataOptions());
+        try
+        {
+            reader.ReadFields();
+            return SnapshotFields.Read(reader.Extras) is not null;
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
+        {
+            return false; // loading the file reports the damage
+        }
+    }
+
+    private long LoadBase(FileStream file)
+    {
+        try
+        {
+            return Load(file, file.Name, fields: null);
+        }
+        catch (RdbUnsupportedException exception)
+        {
+            throw SnapshotRefusedException.OfUnsupported(file.Name, exception);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
+        {
+            throw SnapshotRefusedException.OfDamagedCopy(file.Name, exception);
+        }
+    }
+
+    private static SnapshotFields? ReadFields(SnapshotStore store, string clusterId, bool mayImport)
+    {
+        using Stream file = store.OpenRead();
+        RdbReader reader = new(file, new Engine.DataOptions());
+        reader.ReadFields();
+        SnapshotFields? fields = SnapshotFields.Read(reader.Extras);
+        if (fields?.ClusterId == clusterId)
+            return fields;
+
+        return mayImport ? null : throw new ForeignFileException(
+            store.Path, fields is null ? "a redis-server"
+                : $"cluster '{fields.ClusterId}'", $"a node of cluster '{clusterId}'");
+    }
+
+    private static ulong ReadChecksum(Stream file)
+    {
+        Span<byte> footer = stackalloc byte[ChecksumLength];
+        if (file.Length < ChecksumLength)
+            throw new EndOfStreamException("It is too short to be an RDB file");
+
+        file.Position = file.Length - ChecksumLength;
+        file.ReadExactly(footer);
+        file.Position = 0;
+        return BinaryPrimitives.ReadUInt64LittleEndian(footer);
+    }
+
+    /// <summary>
+    /// Whether a file that cannot be loaded is undamaged, so that it comes from a newer version. The checksum decides.
+    /// For a file without one (rdbchecksum no), the kind of error does.
+    /// </summary>
+    private static bool IsUndamaged(SnapshotStore store, Exception found)
+    {
+        using Stream file = store.OpenRead();
+        if (file.Length < ChecksumLength)
+            return false;
+
+        ulong stored = ReadChecksum(file);
+        return stored == 0 ? found is RdbUnsupportedException : ComputeChecksum(file) == stored;
+    }
+
+    private static ulong ComputeChecksum(Stream file)
+    {
+        byte[] buffer = new byte[256 * 1024];
+        long left = file.Length - ChecksumLength;
+        ulong checksum = 0;
+        while (left > 0)
+        {
+            int count = file.Read(buffer, 0, (int)Math.Min(left, buffer.Length));
+            checksum = Crc64.Update(checksum, buffer.AsSpan(0, count));
+            left -= count;
+        }
+
+        return checksum;
+    }
+
+    private void Adopt(Databases loaded, RdbExtras extras)
+    {
+        context.Databases.InvalidateWatches();
+        context.Databases.ReplaceWith(loaded);
+        foreach (ISnapshotPart part in context.SnapshotParts)
+            part.Restore(extras);
+
+        context.Waiting.Replies?.OnStateReplaced();
+    }
+
+    private void Report(string path) => logger.LogInformation(
+        "Loading {File}: {Keys} keys, {Percent:0.0} %", path, Progress.LoadedKeys, Progress.Percent);
+}
