@@ -371,8 +371,11 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         Check.That(match <= state.Log.Last.Index, "the match index is within the leader's log");
         peer.Acknowledge(match, match >= state.Log.Base.Index
             ? new EntryId(state.Log.TermAt(match), match) : EntryId.None, round);
-        if (peer.State == PeerState.Probe || (peer.Snapshot is { IsForced: false } && peer.Match >= state.Log.Base.Index))
+        if (peer.State == PeerState.Probe
+            || (peer.Snapshot is { IsForced: false } && peer.Match >= state.Log.Base.Index))
+        {
             peer.BecomeReplicate();
+        }
     }
 
     private void OnRejected(Peer peer, in AppendReply reply)

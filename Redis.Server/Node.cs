@@ -54,7 +54,8 @@ internal sealed class Node : INode
 
         _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
             options, loggers.CreateRaftLogger<AccessComparison>());
-        _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries, loggers.CreateLogger<CertificateExpiryMonitor>());
+        _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries,
+            loggers.CreateLogger<CertificateExpiryMonitor>());
         CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()
         {
@@ -271,7 +272,8 @@ internal sealed class Node : INode
             UserDirectory users = new(table, options.Security);
             ConfiguredUsers.Load(users, options);
             UserEntries userEntries = new(users);
-            CommandTable logged = new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]);
+            CommandTable logged =
+                new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]);
             CommandContext context = EngineState.Create(logged, users.Replicated, state =>
             {
                 state.Version = GroupVersion.Oldest;

@@ -45,7 +45,8 @@ public sealed class LibraryPackageTests
     public async Task The_configuration_service_reports_every_change_when_a_node_is_killed()
     {
         string program = await BuildAsync("configuration", "web", await ReadExampleAsync("ConfigurationService"));
-        await ConfigurationProcesses.CheckAsync("dotnet", [program], TestCluster.FreeAddresses(6), _cli["configuration"]);
+        await ConfigurationProcesses.CheckAsync("dotnet", [program], TestCluster.FreeAddresses(6),
+            _cli["configuration"]);
     }
 
     [Test]

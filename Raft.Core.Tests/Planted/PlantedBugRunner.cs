@@ -124,7 +124,8 @@ internal sealed class PlantedBugRunner
             CopyFolder(folder, Path.Combine(ServerFolder, Path.GetRelativePath(built, folder)));
 
         // Only the projects with a change are compiled; the others' assemblies come from the regular build.
-        IEnumerable<string> projects = bug.Changes.Select(change => ProjectOf(change.File)).DefaultIfEmpty("Redis.Server");
+        IEnumerable<string> projects =
+            bug.Changes.Select(change => ProjectOf(change.File)).DefaultIfEmpty("Redis.Server");
         return Compile(bug, [.. projects.Distinct().Select(ServerCompilerOf)]);
     }
 
@@ -132,7 +133,9 @@ internal sealed class PlantedBugRunner
     private static string ProjectOf(string path)
     {
         string folder = path[..path.LastIndexOf('/')];
-        return Directory.GetFiles(Path.Combine(SourceTree.Root, folder), "*.csproj").Length > 0 ? folder : ProjectOf(folder);
+        return Directory.GetFiles(Path.Combine(SourceTree.Root, folder), "*.csproj").Length > 0
+            ? folder
+            : ProjectOf(folder);
     }
 
     private LibraryCompiler ServerCompilerOf(string project) =>

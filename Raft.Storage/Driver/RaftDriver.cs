@@ -463,7 +463,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         IFrameQueue? queue = _links.LinkTo(node)?.Queue;
         _tracing.Write(
-            RaftTrace.RaftLibrary, $"to node {node}: {kind}{(queue is null ? ", dropped: there is no connection" : "")}");
+            RaftTrace.RaftLibrary,
+            $"to node {node}: {kind}{(queue is null ? ", dropped: there is no connection" : "")}");
         return queue;
     }
 

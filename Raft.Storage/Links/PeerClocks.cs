@@ -57,7 +57,8 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     internal void Record(int from, long time, ClusterConfiguration members)
     {
         long epoch = time - monotonicClock();
-        bool hasChanged = time != 0 && !(_epochs.TryGetValue(from, out long known) && Math.Abs(epoch - known) < MinChange);
+        bool hasChanged = time != 0
+            && !(_epochs.TryGetValue(from, out long known) && Math.Abs(epoch - known) < MinChange);
         if (hasChanged)
             _epochs[from] = epoch;
 

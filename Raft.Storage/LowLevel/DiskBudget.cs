@@ -154,7 +154,8 @@ public sealed class DiskBudget
         else if (_refusingSince == 0)
         {
             _refusingSince = _time.Milliseconds();
-            _logger.LogWarning("{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
+            _logger.LogWarning(
+                "{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
                 + "add data. Make room, or delete data", isFull ? "The disk is"
                 : $"The disks of the nodes {string.Join(", ", _fullMembers)} are",
                 Log.FreeBytes, _files!.Snapshots.Path);

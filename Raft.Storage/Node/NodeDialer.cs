@@ -28,7 +28,8 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         {
             (string clusterId, int self) = host.Identity;
             NodeCodec.Write(connection.Queue, new Greeting(clusterId, self, nodeId, lane));
-            NodeAnswer answer = await connection.ReadReplyAsync(PeerFrame.GreetingReply, limit.Token).ConfigureAwait(false);
+            NodeAnswer answer =
+                await connection.ReadReplyAsync(PeerFrame.GreetingReply, limit.Token).ConfigureAwait(false);
             if (answer.Reply != NodeReply.Done)
             {
                 throw answer.Reply == NodeReply.Removed

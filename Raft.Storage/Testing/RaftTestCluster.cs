@@ -196,7 +196,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     private bool HasJoined(int node) => this[node].Completion.IsCompleted
         || (this[node] is { Member.IsBootstrapping: false, Status: { Leader: not 0 } status }
             && _options[node].Members.Append(_options[node].Address).All(
-                address => status.Configuration.Members.Any(member => member.Address == address && member.HasItsRole())));
+                address =>
+                    status.Configuration.Members.Any(member => member.Address == address && member.HasItsRole())));
 
     private bool HasMajority(int node)
     {

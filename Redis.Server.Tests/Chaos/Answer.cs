@@ -16,7 +16,8 @@ internal sealed record Answer(RequestOutcome Fate, Reply[] Replies)
 
     public Reply Last => Replies[^1];
 
-    public string Text => Replies.Length == 0 ? Fate == RequestOutcome.Failed ? "not sent" : "no answer" : ReplyText.Of(Last);
+    public string Text =>
+        Replies.Length == 0 ? Fate == RequestOutcome.Failed ? "not sent" : "no answer" : ReplyText.Of(Last);
 
     public static Answer Of(Reply[] replies) => new(FateOf(replies[^1]), replies);
 

@@ -4,8 +4,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Chaos;
 
 /// <summary>
-/// A node behind a proxy. A fault that stops it holds its <see cref="LifecycleLock"/> until it is restarted or permanently
-/// removed.
+/// A node behind a proxy. A fault that stops it holds its <see cref="LifecycleLock"/> until it is restarted or
+/// permanently removed.
 /// </summary>
 internal sealed class ChaosNode : IDisposable
 {

@@ -165,7 +165,8 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
         if (refusal.Contains("MISCONF ", StringComparison.Ordinal))
             Volatile.Write(ref _fullAt, Journal.Now);
 
-        if (groups.Groups is [var group] && !Array.Exists(ExpectedRejections, word => refusal.Contains(word, StringComparison.Ordinal))
+        if (groups.Groups is [var group]
+            && !Array.Exists(ExpectedRejections, word => refusal.Contains(word, StringComparison.Ordinal))
             && group.Nodes.FirstOrDefault(node => node.Proxy.Port == port) is { ProxiesRequests: true } node
             && HasBeenWell(group, node))
         {
@@ -181,7 +182,10 @@ internal sealed class ChaosRound(ChaosGroups groups, int seed, string name, Tall
             foreach (ChaosCluster group in groups.Groups)
             {
                 foreach (ChaosNode node in group.Members)
-                    node.HealthySince = !group.IsHealthy(node) ? 0 : node.HealthySince > 0 ? node.HealthySince : Journal.Now;
+                {
+                    node.HealthySince = !group.IsHealthy(node) ? 0
+                        : node.HealthySince > 0 ? node.HealthySince : Journal.Now;
+                }
             }
 
             LookForSilence();

@@ -329,7 +329,8 @@ internal sealed class CommandLineTests
         Assert.That(Refusal("--raft.cluster-password", "one", "two"),
             Does.Not.Contain("one").And.Contain("raft.cluster-password"));
 
-    private static ServerOptions Parse(params string[] arguments) => CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
+    private static ServerOptions Parse(params string[] arguments) =>
+        CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
 
     private static string Refusal(params string[] arguments) =>
         Assert.Throws<ConfigurationException>(() => Parse(arguments))!.Report;

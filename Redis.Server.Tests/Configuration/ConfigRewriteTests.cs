@@ -79,7 +79,8 @@ internal sealed class ConfigRewriteTests
         {
             string file = Path.Combine(directory, "redis.conf");
             File.WriteAllText(file, $"port 7000\ndir {directory}\n");
-            ServerOptions options = CommandLine.Parse(ModuleList.All, [file, "--raft.addr", "localhost:7000"], TextReader.Null);
+            ServerOptions options =
+                CommandLine.Parse(ModuleList.All, [file, "--raft.addr", "localhost:7000"], TextReader.Null);
             options.Table.Set([("raft.follower-proxy", "yes")]);
 
             Assert.That(ConfigRewrite.Write(options), Is.Null);

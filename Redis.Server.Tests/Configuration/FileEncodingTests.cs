@@ -66,7 +66,8 @@ internal sealed class FileEncodingTests
         const string Cause = "save it as UTF-8";
         Assert.That(() => CommandLine.Parse(ModuleList.All, [_file], TextReader.Null),
             Throws.TypeOf<ConfigurationException>().With.Message.Contains(Cause));
-        Assert.That(() => CommandLine.Parse(ModuleList.All, ["-"], new LazyTextReader("standard input", () => File.OpenRead(_file))),
+        Assert.That(() =>
+            CommandLine.Parse(ModuleList.All, ["-"], new LazyTextReader("standard input", () => File.OpenRead(_file))),
             Throws.TypeOf<ConfigurationException>().With.Message.Contains(Cause));
         ServerOptions options = CommandLine.Parse(ModuleList.All, ["--aclfile", _file], TextReader.Null);
         Assert.That(() => ConfiguredUsers.Load(new UserDirectory(new CommandTable(ReplicatedCommands.Rows), options.Security),
@@ -78,7 +79,8 @@ internal sealed class FileEncodingTests
     {
         File.WriteAllBytes(_file,
             Encoding.Latin1.GetBytes("# für mich\nrequirepass \"\\xe4 meant\"\nmasterauth Schlüssel\n"));
-        Assert.That(CommandLine.Parse(ModuleList.All, [_file], TextReader.Null).InvalidUtf8Locations, Is.EqualTo(new[] { $"{_file}, line 3" }));
+        Assert.That(CommandLine.Parse(ModuleList.All, [_file], TextReader.Null).InvalidUtf8Locations,
+            Is.EqualTo(new[] { $"{_file}, line 3" }));
         File.WriteAllBytes(_file, Encoding.Latin1.GetBytes(Users));
         ServerOptions options = CommandLine.Parse(ModuleList.All, ["--aclfile", _file], TextReader.Null);
         ConfiguredUsers.Load(new UserDirectory(new CommandTable(ReplicatedCommands.Rows), options.Security), options);

@@ -39,7 +39,8 @@ internal sealed class WordsTests
             bytes =>
             {
                 string quoted = ConfigTokenizer.Quote(ByteText.Decode(bytes));
-                return ConfigTokenizer.Split("a " + quoted) is [_, var word] && ByteText.Encode(word).SequenceEqual(bytes)
+                return ConfigTokenizer.Split("a " + quoted) is [_, var word]
+                    && ByteText.Encode(word).SequenceEqual(bytes)
                     && quoted.IndexOfAny(['\r', '\n']) < 0;
             }).QuickCheckThrowOnFailure();
     }
@@ -56,7 +57,8 @@ internal sealed class WordsTests
             words =>
             {
                 string[] original = [.. words.Select(w => w ?? "")];
-                return ConfigTokenizer.Split(string.Join(' ', original.Select(ConfigTokenizer.Quote)))!.SequenceEqual(original);
+                return ConfigTokenizer.Split(string.Join(' ', original.Select(ConfigTokenizer.Quote)))!.SequenceEqual(
+                    original);
             }).QuickCheckThrowOnFailure();
     }
 }

@@ -134,7 +134,8 @@ internal sealed class NodeFaultTests
 
         public ScriptVerdict WaitForVerdict(long entry, int number) => throw new InvalidOperationException("No answer");
 
-        public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) => throw new InvalidOperationException("No answer");
+        public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) =>
+            throw new InvalidOperationException("No answer");
 
         public void ServeOtherClients(bool isFirst)
         {

@@ -42,7 +42,8 @@ internal sealed class WriteBackpressureTests
 
         time.Seconds = 20;
         bound.Update(290 * Megabyte);
-        Assert.That((room.IsCompleted, bound.WaitForCapacityAsync().IsCompleted, bound.IsOverdue), Is.EqualTo((true, true, true)));
+        Assert.That((room.IsCompleted, bound.WaitForCapacityAsync().IsCompleted, bound.IsOverdue),
+            Is.EqualTo((true, true, true)));
 
         bound.Update(100 * Megabyte);
         Assert.That(bound.IsOverdue, Is.False);

@@ -48,7 +48,8 @@ internal sealed class HelmChartTests
             Is.EqualTo(new[] { "app-redis-raft-0.app-redis-raft:6379", "app-redis-raft-1.app-redis-raft:6379" }),
             "a name that ends in .app would be public");
         Assert.That(
-            (options.Raft.ClusterName, options.Table.Find("raft.slot-config")!.Text, options.Data.MaxMemory, options.Security.RequirePass),
+            (options.Raft.ClusterName, options.Table.Find("raft.slot-config")!.Text, options.Data.MaxMemory,
+                options.Security.RequirePass),
             Is.EqualTo(("production", "", 200_000_000, "$(REDISCLI_AUTH)")));
         Assert.That(text, Does.Contain("replicas: 5\n").And.Contain("secretKeyRef: {name: \"login\"")
             .And.Contain("storageClassName: \"fast\"").And.Contain("terminationGracePeriodSeconds: 20\n")

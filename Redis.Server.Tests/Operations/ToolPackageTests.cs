@@ -37,7 +37,8 @@ public sealed class ToolPackageTests
         await File.WriteAllTextAsync(cli["NuGet.config"],
             """<configuration><packageSources><clear /><add key="built" value="packages" /></packageSources></configuration>""");
         await cli.RunAsync(".", "dotnet", "tool", "install", "redis-raft-server", "--tool-path", "tools");
-        Assert.That(await cli.RunAsync(".", cli["tools", "redis-raft-server"], "--version"), Does.StartWith("Redis on Raft"));
+        Assert.That(await cli.RunAsync(".", cli["tools", "redis-raft-server"], "--version"),
+            Does.StartWith("Redis on Raft"));
 
         // "dnx" is "dotnet tool exec".
         int port = FreePorts.Next(1);
@@ -60,7 +61,8 @@ public sealed class ToolPackageTests
         try
         {
             using TestClient client = await TestClient.ConnectAsync(port);
-            return await client.AskAsync("EVAL", "redis.call('SET', KEYS[1], 'v') return 'done'", "1", "key") == "$done";
+            return await client.AskAsync("EVAL", "redis.call('SET', KEYS[1], 'v') return 'done'", "1", "key")
+                == "$done";
         }
         catch (Exception exception) when (exception is SocketException or IOException)
         {

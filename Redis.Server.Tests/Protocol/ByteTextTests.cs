@@ -9,7 +9,8 @@ internal sealed class ByteTextTests
 {
     [Test]
     public void AnyBytes_RoundTrip() =>
-        Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(), bytes => ByteText.Encode(ByteText.Decode(bytes)).SequenceEqual(bytes))
+        Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(),
+            bytes => ByteText.Encode(ByteText.Decode(bytes)).SequenceEqual(bytes))
             .QuickCheckThrowOnFailure();
 
     [TestCase("Schlüssel")]

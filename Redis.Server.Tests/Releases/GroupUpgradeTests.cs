@@ -5,8 +5,8 @@ using Redis.Server.Modules.Sharding;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// Two groups of release 0.2.0 are upgraded one node at a time. Users and slots keep moving between them, and in the end
-/// they choose a coordinator.
+/// Two groups of release 0.2.0 are upgraded one node at a time. Users and slots keep moving between them, and in the
+/// end they choose a coordinator.
 /// </summary>
 [Category("Long")]
 internal sealed class GroupUpgradeTests

@@ -17,7 +17,8 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
     public async Task NodesAreUpgradedOneByOne_AndBack_UnderLoad()
     {
         TestNode[] nodes = [.. Cluster.Nodes];
-        await Eventually.TrueAsync("group version 3", async () => await VersionAsync(nodes[2]) == GroupVersion.ProposalIds);
+        await Eventually.TrueAsync("group version 3",
+            async () => await VersionAsync(nodes[2]) == GroupVersion.ProposalIds);
         Assert.That(await nodes[0].AskAsync("ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all", "-flushall"),
             Is.EqualTo("+OK"));
         await using WriteLoad load = new(Cluster, writers: 2);

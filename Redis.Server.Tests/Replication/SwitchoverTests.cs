@@ -91,7 +91,8 @@ internal sealed class SwitchoverTests() : FreshCluster(3)
     /// <summary>
     /// Waits until both applications write. Returns the longest stall of either since the previous call.
     /// </summary>
-    private static async Task<(TimeSpan Writer, TimeSpan Queue)> GoOnAsync(SteadyWriter writer, Applications.Application? queue) =>
+    private static async Task<(TimeSpan Writer, TimeSpan Queue)> GoOnAsync(
+        SteadyWriter writer, Applications.Application? queue) =>
         (await writer.ProgressAsync(50), queue is null ? default : await queue.GoesOnAsync());
 
     private static void Report(string way, (TimeSpan Writer, TimeSpan Queue) gaps)

@@ -21,7 +21,8 @@ internal sealed class ReadOnlyScriptTests : SingleNode
     [TestCase("return _G['red' .. 'is'].call('SET', 'k', 1)", null)]
     [TestCase("return loadstring('return redis.call(...)')('SET', 'k', 1)", null)]
     public void Static_analysis_finds_the_called_commands_or_gives_up(string script, string? commands) =>
-        Assert.That(CalledCommands.Analyze(script) is { } called ? string.Join(' ', called) : null, Is.EqualTo(commands));
+        Assert.That(CalledCommands.Analyze(script) is { } called ? string.Join(' ', called) : null,
+            Is.EqualTo(commands));
 
     [TestCase("GET", true)]
     [TestCase("xread", true)]
@@ -37,7 +38,8 @@ internal sealed class ReadOnlyScriptTests : SingleNode
         using LocalExecutor node = new();
         string script = $"return redis.pcall('{command}', KEYS[1])";
         node.Run("EVAL", script, "1", "k");
-        Assert.That(node.Scripts.Cache.Find(ScriptCache.ComputeDigest(Encoding.ASCII.GetBytes(script)))!.IsInferredReadOnly,
+        Assert.That(
+            node.Scripts.Cache.Find(ScriptCache.ComputeDigest(Encoding.ASCII.GetBytes(script)))!.IsInferredReadOnly,
             Is.EqualTo(isRead));
     }
 

@@ -39,8 +39,8 @@ internal static class ScriptWorkload
         (3, from script in Script
             select new[] { new Request("SCRIPT", "LOAD", script),
             new Request("EVALSHA",
-                Redis.Server.Engine.Scripting.ScriptCache.ComputeDigest(System.Text.Encoding.Latin1.GetBytes(script)), "1", "k1",
-                "arg", "12") }),
+                Redis.Server.Engine.Scripting.ScriptCache.ComputeDigest(System.Text.Encoding.Latin1.GetBytes(script)),
+                "1", "k1", "arg", "12") }),
         (3, from name in Gen.Elements("f1", "f2", "f3")
             from script in Impure
             select new[] { Library(name, script), new Request("FCALL", name, "1", "k1", "arg") }),

@@ -39,7 +39,8 @@ internal sealed class LaterPasswordTests
     public async Task AJoiningNodeWithAPassword_IsToldToSetTheClusterPassword()
     {
         using TestCluster cluster = await TestCluster.FormAsync(1);
-        TestNode other = (await cluster.AddAsync(1, new ClientProfile(null, null, "secret"), "--requirepass", "secret"))[0];
+        TestNode other =
+            (await cluster.AddAsync(1, new ClientProfile(null, null, "secret"), "--requirepass", "secret"))[0];
         Assert.That(await other.AskAsync("RAFT.CLUSTER", "JOIN", cluster.Nodes[0].Address),
             Does.Contain("NOAUTH").And.Contain("set raft.cluster-password"));
     }

@@ -51,7 +51,8 @@ internal sealed partial class ReadOnlyUserTests
 
         foreach (string name in users.Select(user => user[0]).Distinct())
         {
-            using TestClient looks = await cluster.Nodes[0].ConnectAsync(ClientProfile.Plain with { Login = [name, Login] });
+            using TestClient looks =
+                await cluster.Nodes[0].ConnectAsync(ClientProfile.Plain with { Login = [name, Login] });
             foreach (string look in Looks)
             {
                 foreach (Reply reply in await looks.PipelineAsync([.. look.Split(" | ").Select(Request.Parse)]))

@@ -15,7 +15,8 @@ internal sealed class TlsPortTests
         using TestAuthority authority = new("ours");
         using TestCluster cluster = await TestCluster.FormAsync(
             2,
-            ["--tls-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no", .. authority.ServerOptions("node")]);
+            ["--tls-port", TestNode.SecondPortPlaceholder, "--raft.follower-proxy", "no",
+                .. authority.ServerOptions("node")]);
         try
         {
             TestNode leader = await cluster.LeaderAsync(), follower = await cluster.FollowerAsync();

@@ -125,7 +125,8 @@ internal sealed class TlsTests
         TestNode node = await cluster.AddAsync(["--tls-port", $"{port}", .. options]);
         async Task<string?> ShownAsync(TestAuthority issuer)
         {
-            using TestClient client = await TestClient.ConnectAsync(port, new ClientProfile(ours, issuer.Issue("client")));
+            using TestClient client =
+                await TestClient.ConnectAsync(port, new ClientProfile(ours, issuer.Issue("client")));
             Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
             return client.ServerName;
         }

@@ -46,7 +46,8 @@ internal sealed class LogSinkTests
         system.ReceiveTimeout = 10_000;
         system.Bind(new UnixDomainSocketEndPoint(path));
         ServerOptions options =
-            CommandLine.Parse(ModuleList.All, ["--syslog-ident", "node1", "--syslog-facility", "LOCAL3"], TextReader.Null);
+            CommandLine.Parse(ModuleList.All, ["--syslog-ident", "node1", "--syslog-facility", "LOCAL3"],
+                TextReader.Null);
         using (LogSink sink = new(LogFile, new StoppedClock(), system: new SystemLog(options.Syslog, path)))
             sink.Write(LogVerbosity.Notice, "Ready");
         byte[] line = new byte[100];
@@ -101,7 +102,8 @@ internal sealed class LogSinkTests
             Assert.That(loggers.CreateRaftLogger<Node>().IsEnabled(LogLevel.Information),
                 Is.False);
             Assert.That(loggers.CreateRaftLogger<Node>().IsEnabled(LogLevel.Warning), Is.True);
-            Assert.That(loggers.CreateLogger("Redis.Server.Frontend.Listener").IsEnabled(LogLevel.Information), Is.True);
+            Assert.That(loggers.CreateLogger("Redis.Server.Frontend.Listener").IsEnabled(LogLevel.Information),
+                Is.True);
         });
     }
 

@@ -33,7 +33,8 @@ internal sealed class ReshardTests
         Assert.That(await RunAsync(_groups[0].Address, _groups[1].Address, _groups[2].Address),
             Does.Contain("5461 slots go from aaaaaaaa"));
 
-        ClusterModeWriters clients = await ClusterModeWriters.StartAsync([.. _groups.Groups.Select(group => group.Nodes[0])]);
+        ClusterModeWriters clients =
+            await ClusterModeWriters.StartAsync([.. _groups.Groups.Select(group => group.Nodes[0])]);
         await MoveAsync(to: 1, killed: 1);
         await MoveAsync(to: 0, killed: 1);
 

@@ -265,7 +265,8 @@ internal sealed class ShardGroupTests
     public void Reshard_says_what_it_cannot_do(string arguments, string reason)
     {
         using StringWriter output = new();
-        Assert.That(Tool.Run("reshard", [One.Address, .. arguments.Split(' ')], output), Is.EqualTo(ExitCode.CommandFailed));
+        Assert.That(Tool.Run("reshard", [One.Address, .. arguments.Split(' ')], output),
+            Is.EqualTo(ExitCode.CommandFailed));
         Assert.That($"{output}", Does.Contain(reason));
     }
 

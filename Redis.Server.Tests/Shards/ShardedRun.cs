@@ -44,7 +44,8 @@ internal sealed class ShardedRun : IDisposable
         {
             Seed = seed,
             Nodes = _random.Next(3) == 0 ? 3 : 1,
-            Options = $"--raft.follower-proxy {(_random.Next(2) == 0 ? "yes" : "no")} --raft.shardgroup-update-interval 2000",
+            Options =
+                $"--raft.follower-proxy {(_random.Next(2) == 0 ? "yes" : "no")} --raft.shardgroup-update-interval 2000",
             Trace = trace,
         });
         _cluster = _shards.Cluster;

@@ -127,7 +127,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         if (_blocked.Remove(waiter.Id, out (Operation Operation, Outcome Outcome) blocked))
         {
             blocked.Outcome.Reply = [];
-            _interrupted[ResumeKey(waiter.IncarnationId, new Envelope(ResumedPayload.Build(waiter)))] = blocked.Operation;
+            _interrupted[ResumeKey(waiter.IncarnationId, new Envelope(ResumedPayload.Build(waiter)))] =
+                blocked.Operation;
         }
     }
 

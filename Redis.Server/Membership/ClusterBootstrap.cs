@@ -39,14 +39,20 @@ internal sealed class ClusterBootstrap(
         if (files.Log!.Last.Index == 0)
             consensus.Step(server => server.Bootstrap(options.AdvertisedAddress));
 
-        while ((hasImported ? application.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L)) == 0)
+        while ((hasImported ? application.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L))
+            == 0)
+        {
             await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
+        }
 
         upgrade.ProposeIfDue();
         sharedOptions.ProposeIfChanged(); // they must be in effect for a client's first command
         await assignSlots().ConfigureAwait(false);
-        if (hasImported && await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)
+        if (hasImported
+            && await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)
+        {
             throw new StorageException($"The imported data could not be saved as the first snapshot: {failure}");
+        }
 
         consensus.Step(_ => files.Founded());
     }

@@ -471,7 +471,9 @@ internal sealed class RespWriter : IDisposable
     }
 
     private int Format(double value, Span<byte> digits) =>
-        UsesRedis70Format ? Numbers.FormatLongDouble(value, digits) : Numbers.FormatDouble(value, digits, UsesShortestDigits);
+        UsesRedis70Format
+            ? Numbers.FormatLongDouble(value, digits)
+            : Numbers.FormatDouble(value, digits, UsesShortestDigits);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Span<byte> Reserve(int size)

@@ -146,7 +146,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         Replica.TryRead(new Proposer(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
     public void ReadBarrierAcrossElections(Action<bool> done) => Replica.TryRead(
-        new Proposer(null, 0, fate => done(fate == ProposalFate.Committed), SurvivesLeaderChange: true), needsLeader: false);
+        new Proposer(null, 0, fate => done(fate == ProposalFate.Committed), SurvivesLeaderChange: true),
+        needsLeader: false);
 
     public void Dispose() => Stop();
 

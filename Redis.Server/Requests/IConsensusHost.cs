@@ -11,7 +11,9 @@ internal interface IConsensusHost
     /// <inheritdoc cref="RaftReplica.Disk"/>
     DiskBudget Disk { get; }
 
-    /// <summary>Whether the group version supports proposal ids (<see cref="ProposalIdPayload"/>). Any thread.</summary>
+    /// <summary>
+    /// Whether the group version supports proposal ids (<see cref="ProposalIdPayload"/>). Any thread.
+    /// </summary>
     bool SupportsProposalIds { get; }
 
     /// <summary>

@@ -25,7 +25,8 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable
     /// <summary>Whether the keys that a client of a follower watches are certainly unchanged.</summary>
     public bool AreUnchanged(WatchCondition condition, RaftServer server, RaftLog log) =>
         condition.Applied >= log.Base.Index && condition.Watches.EarliestExpiry >= server.NextEntryTime
-            && IsUntouched(condition.Watches, condition.Applied, condition.Moves || application.MovingWaiterCount > 0, log);
+            && IsUntouched(
+                condition.Watches, condition.Applied, condition.Moves || application.MovingWaiterCount > 0, log);
 
     /// <summary>
     /// The condition that a follower sends with the transaction; null if a watched key has changed already.

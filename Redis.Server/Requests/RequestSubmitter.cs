@@ -10,7 +10,8 @@ namespace Redis.Server;
 /// </summary>
 internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerApplyLoop application, ElectionPause pause,
     ProxyCounters counters, Admission admission, SlotRedirection redirection, LegacyWatchCheck watchCheck,
-    WriteAdmission writeAdmission, WriteBackpressure intake, IConsensusHost host, RaftSection options, RaftTracing tracing)
+    WriteAdmission writeAdmission, WriteBackpressure intake, IConsensusHost host, RaftSection options,
+    RaftTracing tracing)
 {
     // Copying this much takes too long for the consensus lock.
     private const int LargePayload = 1024 * 1024;

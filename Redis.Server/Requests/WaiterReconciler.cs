@@ -148,7 +148,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
             return;
 
         HashSet<int> nodes = [.. Blocked.InOrderOfArrival
-            .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != self.NodeId).Select(static waiter => waiter.Node)];
+            .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != self.NodeId)
+            .Select(static waiter => waiter.Node)];
         if (nodes.Count == 0)
             return;
 

@@ -136,7 +136,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         option is "tls-cert-file" or "tls-key-file" or "tls-client-cert-file" or "tls-client-key-file"
             or "tls-ca-cert-file" or "tls-ca-cert-dir";
 
-    private static string QuoteAll(List<string> words) => string.Concat(words.Select(word => " " + ConfigTokenizer.Quote(word)));
+    private static string QuoteAll(List<string> words) =>
+        string.Concat(words.Select(word => " " + ConfigTokenizer.Quote(word)));
 
     /// <summary>
     /// Creates the directories and checks the ports, so that problems are reported before anything starts.

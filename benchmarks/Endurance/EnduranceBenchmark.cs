@@ -80,7 +80,8 @@ internal static class EnduranceBenchmark
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
         File.WriteAllText(path,
             JsonSerializer.Serialize(
-                new { circumstances = BenchmarkEnvironment.Now(), plan.Minutes, answered, leader, samples }, Indented) + "\n");
+                new { circumstances = BenchmarkEnvironment.Now(), plan.Minutes, answered, leader, samples },
+                Indented) + "\n");
         Console.WriteLine($"Written to {path}");
     }
 

@@ -232,7 +232,8 @@ internal sealed class SimulatedProcess : IDisposable
 
         long saved = _files!.Snapshots.Id.Last.Index;
         Rule.Holds(_loop.AppliedIndex >= saved, $"n{Id} takes its state to be older than its snapshot");
-        Rule.Holds(_member.Inspect(static server => server.Cursors.Synced, 0) <= Math.Max(saved, _files.Log!.Durable.Index),
+        Rule.Holds(
+            _member.Inspect(static server => server.Cursors.Synced, 0) <= Math.Max(saved, _files.Log!.Durable.Index),
             $"n{Id} counts entries that are not on its disk");
     }
 

@@ -212,7 +212,8 @@ internal sealed class LoneDriver
 
     void IReplicaHost<string>.OnReadConfirmed(in string reader) => Outcomes.Add($"{reader} confirmed");
 
-    void IReplicaHost<string>.OnRefused(in string waiter, ProposalRefusal reason) => Outcomes.Add($"{waiter} refused: {reason}");
+    void IReplicaHost<string>.OnRefused(in string waiter, ProposalRefusal reason) =>
+        Outcomes.Add($"{waiter} refused: {reason}");
 
     void IReplicaHost<string>.OnLost(in string waiter, ProposalFate fate) => Outcomes.Add($"{waiter} lost: {fate}");
 

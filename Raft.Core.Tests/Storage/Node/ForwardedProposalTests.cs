@@ -55,7 +55,8 @@ internal sealed class ForwardedProposalTests
     {
         ProposalDeduplicator taken = new();
         taken.Begin(term: 2, session: 7, oldest: 1, isFirst: true)!.Take(1);
-        Assert.That(taken.Begin(term: 4, session: 7, oldest: 2, isFirst: false), Is.Null, "its first frame has not come");
+        Assert.That(taken.Begin(term: 4, session: 7, oldest: 2, isFirst: false), Is.Null,
+            "its first frame has not come");
         Assert.That(taken.Begin(term: 4, session: 7, oldest: 1, isFirst: true)!.IsNew(1, out _));
     }
 
@@ -103,7 +104,8 @@ internal sealed class ForwardedProposalTests
 
             ForwardingCodec.Write(this, new ForwardingHead(_node.Server.Term, Run, oldest, isFirst), entries);
             ByteReader request = PeerCodec.Open(_frames[0]);
-            _intake.Receive(_node.Server, log: null!, from: 2, ref request, mayKeep: true); // only rules look at the log
+            // only rules look at the log
+            _intake.Receive(_node.Server, log: null!, from: 2, ref request, mayKeep: true);
             foreach (byte[] frame in _frames.Skip(1))
             {
                 ByteReader answer = PeerCodec.Open(frame);
@@ -132,7 +134,8 @@ internal sealed class ForwardedProposalTests
         bool IProposalAdmission<int>.TryGetCondition(in int waiter, bool wasSent, out IProposalCondition? condition) =>
             throw new NotSupportedException();
 
-        void IPeerLinks.UpdateMembers(ClusterConfiguration configuration, int self) => throw new NotSupportedException();
+        void IPeerLinks.UpdateMembers(ClusterConfiguration configuration, int self) =>
+            throw new NotSupportedException();
 
         void IPeerLinks.Flush() => throw new NotSupportedException();
 

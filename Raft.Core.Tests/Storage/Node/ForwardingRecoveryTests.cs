@@ -212,7 +212,8 @@ internal sealed class ForwardingRecoveryTests
             atLeader.Add(run ^ i, 9);
 
         restored.Restore(atLeader.Encode());
-        _node.Driver.Steps.Step(_ => _node.Driver.Forwarding.FailHeldBySnapshot(new EntryId(2, 1), restored.Latest(run)));
+        _node.Driver.Steps.Step(
+            _ => _node.Driver.Forwarding.FailHeldBySnapshot(new EntryId(2, 1), restored.Latest(run)));
         _node.BeOverwritten(3);
         Assert.That(_node.TakeSent(), Is.Empty);
         Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));

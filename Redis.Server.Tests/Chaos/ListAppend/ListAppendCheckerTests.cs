@@ -153,7 +153,8 @@ internal sealed class ListAppendCheckerTests
 
             long moment = i * 10;
             history.Add(new ListTransaction(i, moment - random.Next(40),
-                isLost ? long.MaxValue : moment + random.Next(40), isLost ? RequestOutcome.Unknown : RequestOutcome.Done, steps));
+                isLost ? long.MaxValue : moment + random.Next(40),
+                isLost ? RequestOutcome.Unknown : RequestOutcome.Done, steps));
         }
 
         return history;

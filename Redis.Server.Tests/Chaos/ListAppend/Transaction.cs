@@ -19,7 +19,8 @@ internal sealed record ListStep(string Key, int Append, int[]? Read = null, long
 /// <param name="Returned">When its answer came; <see cref="long.MaxValue"/> where none did.</param>
 /// <param name="Fate">Whether it took effect.</param>
 /// <param name="Steps">In order.</param>
-internal sealed record ListTransaction(int Id, long Invoked, long Returned, RequestOutcome Fate, IReadOnlyList<ListStep> Steps)
+internal sealed record ListTransaction(int Id, long Invoked, long Returned, RequestOutcome Fate,
+    IReadOnlyList<ListStep> Steps)
 {
     public override string ToString() => $"T{Id} ({Fate}) {string.Join(", ", Steps)}";
 }

@@ -118,7 +118,8 @@ internal sealed class BootstrapTests
         Start(_nodes[0]);
         Start(_nodes[1]);
         await Eventually.TrueAsync("a leader", async () =>
-            (await Task.WhenAll(_nodes[..2].Select(node => node.TryInfoAsync()))).Any(info => info is { IsLeader: true }));
+            (await Task.WhenAll(_nodes[..2].Select(node => node.TryInfoAsync()))).Any(
+                info => info is { IsLeader: true }));
         Start(damaged);
         await damaged.PrintedAsync("The damaged files are now in");
         Assert.That(await FormedAsync(), Is.EqualTo(cluster));

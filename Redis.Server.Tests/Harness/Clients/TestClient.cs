@@ -51,7 +51,8 @@ internal sealed class TestClient : IDisposable
     /// <param name="door">The TLS settings and credentials.</param>
     /// <param name="version">The TLS version; None for the newest.</param>
     /// <exception cref="AuthenticationException">One side does not trust the other.</exception>
-    public static async Task<TestClient> ConnectAsync(int port, ClientProfile door, SslProtocols version = SslProtocols.None)
+    public static async Task<TestClient> ConnectAsync(int port, ClientProfile door,
+        SslProtocols version = SslProtocols.None)
     {
         TestClient client = await ConnectAsync(port);
         try

@@ -46,7 +46,8 @@ internal sealed class LocalExecutor : IDisposable
         };
 
         // The runner tolerates a defective handler, but the test must fail.
-        _runner = new CommandRunner(_context, new CommandMeter(new ServerOptions(ModuleList.All)), ExceptionDispatchInfo.Throw);
+        _runner = new CommandRunner(_context, new CommandMeter(new ServerOptions(ModuleList.All)),
+            ExceptionDispatchInfo.Throw);
     }
 
     /// <summary>

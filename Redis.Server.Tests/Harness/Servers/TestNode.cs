@@ -54,8 +54,8 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
             .. Profile.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"],
             Port.ToString(CultureInfo.InvariantCulture), "--bind", "127.0.0.1", "--dir", Directory,
             "--raft.addr", Advertised ?? Address,
-            .. _options.Select(option => option == SecondPortPlaceholder ? $"{SecondPort}" : option), .. more], OpenFiles,
-            Program);
+            .. _options.Select(option => option == SecondPortPlaceholder ? $"{SecondPort}" : option), .. more],
+            OpenFiles, Program);
     }
 
     public Task ReadyAsync() => Eventually.TrueAsync($"node {Address} to take clients", async () =>

@@ -77,7 +77,8 @@ internal sealed class InterruptedBackupTests
         maker.Process.Kill();
         Assert.That(await leader.AskAsync("RAFT.TRANSFER_LEADER"), Is.EqualTo("+OK"));
         File.WriteAllText(Path.Combine(_directory, "go"), "");
-        Assert.That(await backup, Does.Contain("a node failed while it sent its snapshot").And.Contain("written and checked"));
+        Assert.That(await backup,
+            Does.Contain("a node failed while it sent its snapshot").And.Contain("written and checked"));
         Assert.That(Directory.GetFiles(_directory, "*.tar"), Has.Length.EqualTo(1));
 
         maker.Start();

@@ -58,7 +58,8 @@ internal sealed class ClusterReportTests
         MemberReport follower = Member(2, Healthy);
         Assert.That(Report(Member(1, null, "is busy"), follower).Leader, Is.EqualTo(1));
         Assert.That(Report(Member(1, null, MemberReportCache.Unreachable), follower).Leader, Is.Zero);
-        Assert.That(Report(Member(1, Healthy with { Leader = 0 }), follower with { Latest = null, Trouble = MemberReportCache.Unreachable })
+        Assert.That(Report(Member(1, Healthy with { Leader = 0 }),
+            follower with { Latest = null, Trouble = MemberReportCache.Unreachable })
             .Warnings.Select(warning => warning.Summary),
             Is.EqualTo(new[] { "The cluster has no leader: it refuses reads and writes" }));
     }
@@ -66,7 +67,8 @@ internal sealed class ClusterReportTests
     [Test]
     public void TheHistory_CoversAllNodes_IncludingOneThatIsGone()
     {
-        MemberReport gone = Member(1, Healthy with { History = [new(100, 5, 50), new(80, 6, 60)] }, MemberReportCache.Unreachable)
+        MemberReport gone = Member(
+            1, Healthy with { History = [new(100, 5, 50), new(80, 6, 60)] }, MemberReportCache.Unreachable)
             with
         { Age = 16 };
         MemberReport there = Member(2, Healthy with { History = [new(1, 9, 90), new(2, 9, 90)], Now = new(3, 8, 80) });
@@ -135,7 +137,8 @@ internal sealed class ClusterReportTests
     {
         string[] shown = [.. GetType().GetMethod(nameof(AWarning_IsTheAlert))!.GetCustomAttributes(false)
             .OfType<TestCaseAttribute>().Select(one => (string)one.Arguments[0]!), "RedisRaftNoLeader", .. Elsewhere];
-        Assert.That(AlertRules.All.Select(rule => rule.Name), Is.EquivalentTo(shown), "the page, or the list above, lacks one");
+        Assert.That(AlertRules.All.Select(rule => rule.Name), Is.EquivalentTo(shown),
+            "the page, or the list above, lacks one");
         foreach (PageWarning warning in AlertRules.All.Select(rule => rule.Fire()))
         {
             Assert.That(warning.Summary, Is.Not.Empty.And.Not.Contain("{{"));

@@ -84,7 +84,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             Set(name, new AclRules(table, newSeeAllChannels: false).Parse(rules), wasLocal: true);
     }
 
-    /// <summary>Removes a user or its tombstone, so that a locally configured user of that name applies again.</summary>
+    /// <summary>
+    /// Removes a user or its tombstone, so that a locally configured user of that name applies again.
+    /// </summary>
     public void Forget(string name)
     {
         _users = _users.Remove(name);

@@ -119,7 +119,9 @@ internal sealed class CommandContext
     /// </summary>
     public long Now => Databases.Now;
 
-    /// <summary>Keys whose expiry time is at most this count as expired (<see cref="Databases.ExpiryCutoff"/>).</summary>
+    /// <summary>
+    /// Keys whose expiry time is at most this count as expired (<see cref="Databases.ExpiryCutoff"/>).
+    /// </summary>
     public long Horizon => Databases.ExpiryCutoff;
 
     /// <summary>
@@ -149,7 +151,8 @@ internal sealed class CommandContext
     /// Whether the read will be repeated: after an entry that it needs, or on the dedicated thread because its reply is
     /// long.
     /// </summary>
-    public bool WillRunAgain => Reply.IsDeferred || (Databases.LeaderClock > 0 && (Databases.SawExpiredKey || NeedsWriteBack));
+    public bool WillRunAgain =>
+        Reply.IsDeferred || (Databases.LeaderClock > 0 && (Databases.SawExpiredKey || NeedsWriteBack));
 
     /// <summary>The keys that the client of a read watches; null if the client cannot watch keys.</summary>
     public WatchSet? Watches { get; set; }

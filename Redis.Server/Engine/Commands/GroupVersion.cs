@@ -27,7 +27,9 @@ internal static class GroupVersion
     /// </summary>
     public const int Redis88Details = 4;
 
-    /// <summary>Streams, and hash field TTLs stored beside the hash in snapshots (<see cref="HashFieldExpiries"/>).</summary>
+    /// <summary>
+    /// Streams, and hash field TTLs stored beside the hash in snapshots (<see cref="HashFieldExpiries"/>).
+    /// </summary>
     public const int Streams = 2;
 
     /// <summary>Databases other than 0 (<see cref="DatabasePayload"/>).</summary>

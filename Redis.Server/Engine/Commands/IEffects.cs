@@ -20,7 +20,8 @@ internal interface IEffects
     void OnDelivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
 
     /// <summary>A consumer has released a pending entry.</summary>
-    void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer, long deliveries);
+    void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
+        long deliveries);
 
     /// <summary>A stream entry was deleted that may not have been the oldest.</summary>
     void OnStreamEntryDeleted(StreamId id);

@@ -37,7 +37,9 @@ internal ref struct PayloadReader(ReadOnlySpan<byte> payload, int from)
     private static FormatException Truncated() => new("The entry is truncated.");
 }
 
-/// <summary>Writes fields for <see cref="PayloadReader"/>. Each call returns a writer for the remaining space.</summary>
+/// <summary>
+/// Writes fields for <see cref="PayloadReader"/>. Each call returns a writer for the remaining space.
+/// </summary>
 internal readonly ref struct PayloadWriter(Span<byte> space)
 {
     private readonly Span<byte> _space = space;

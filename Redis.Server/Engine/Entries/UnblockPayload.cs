@@ -16,7 +16,8 @@ internal static class UnblockPayload
     /// Builds an entry that makes the waiter fail with <paramref name="error"/> when it would be served. An empty error
     /// lifts the refusal.
     /// </summary>
-    public static byte[] BuildRefusal(EntryPosition waiter, string error) => Build(waiter, UnblockReason.Refused, error);
+    public static byte[] BuildRefusal(EntryPosition waiter, string error) =>
+        Build(waiter, UnblockReason.Refused, error);
 
     /// <summary>The error of a refusal.</summary>
     public static ReadOnlySpan<byte> Error(ReadOnlySpan<byte> payload) => payload[Size..];

@@ -13,7 +13,8 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
     public ReadOnlySpan<byte> Name { get; } = name;
 
     /// <summary>
-    /// When the connection was admitted without a password (<see cref="ReplicatedUsers.LocksOut"/>); 0 if not applicable.
+    /// When the connection was admitted without a password (<see cref="ReplicatedUsers.LocksOut"/>); 0 if not
+    /// applicable.
     /// </summary>
     public long AdmittedAt { get; init; }
 }

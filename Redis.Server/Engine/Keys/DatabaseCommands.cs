@@ -154,7 +154,8 @@ internal static class DatabaseCommands
     {
         if (context.Version >= GroupVersion.Databases && context.Slots is null)
             return true;
-        context.Reply.Error(context.RepliesToScript || context.Slots is not null ? legacyError : Errors.OnlyFirstDatabase);
+        context.Reply.Error(
+            context.RepliesToScript || context.Slots is not null ? legacyError : Errors.OnlyFirstDatabase);
         return false;
     }
 

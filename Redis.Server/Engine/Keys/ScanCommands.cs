@@ -39,7 +39,9 @@ internal static class ScanCommands
         long steps = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
         do
         {
-            cursor = context.Reply.UsesRedis70Format ? keyspace.ScanBuckets(cursor, found) : keyspace.Scan(cursor, found);
+            cursor = context.Reply.UsesRedis70Format
+                ? keyspace.ScanBuckets(cursor, found)
+                : keyspace.Scan(cursor, found);
         }
         while (cursor != 0 && steps-- > 0 && found.Count < options.Count);
 

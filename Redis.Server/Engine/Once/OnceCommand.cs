@@ -72,7 +72,8 @@ internal static class OnceCommand
     /// <param name="context">Supplies the database, the caller and the group version.</param>
     /// <param name="frames">The transaction's commands.</param>
     /// <param name="asksForRights">Whether any of them has <see cref="Command.NeedsCallerRights"/>.</param>
-    public static RequestFingerprint FingerprintOf(CommandContext context, ReadOnlySpan<byte> frames, bool asksForRights) =>
+    public static RequestFingerprint FingerprintOf(CommandContext context, ReadOnlySpan<byte> frames,
+        bool asksForRights) =>
         Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, asksForRights);
 
     /// <summary>
@@ -80,7 +81,8 @@ internal static class OnceCommand
     /// can read keys that it does not name. Other requests need no caller, because any user who may send them may also
     /// read their reply. All unrestricted users count as one caller.
     /// </summary>
-    private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes, bool asksForRights)
+    private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,
+        bool asksForRights)
     {
         ulong sum = legacy;
         if (context.Version >= GroupVersion.StrictTokens)

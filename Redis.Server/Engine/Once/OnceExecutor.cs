@@ -37,7 +37,8 @@ internal sealed class OnceExecutor(CommandContext context)
     public bool IsRecording => _reply is not null;
 
     /// <summary>
-    /// Replaces the reply from the given offset on with an error for a deterministic bug (<see cref="DeterministicFault"/>).
+    /// Replaces the reply from the given offset on with an error for a deterministic bug
+    /// (<see cref="DeterministicFault"/>).
     /// </summary>
     public Action<Exception, int>? ReplyDefect { get; set; }
 

@@ -17,7 +17,8 @@ internal readonly record struct RequestFingerprint(ulong Value, ulong Legacy)
 /// <param name="sum">The fingerprint of the request.</param>
 /// <param name="slot">The hash slot of the first key; -1 if there is none.</param>
 /// <param name="version">The RESP version of the reply.</param>
-internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, RequestFingerprint sum, int slot, int version)
+internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, RequestFingerprint sum, int slot,
+    int version)
 {
     public OnceRequest(ReadOnlySpan<byte> token, ulong sum, int slot, int version)
         : this(token, SipHash.Hash(token), new RequestFingerprint(sum, sum), slot, version)

@@ -190,7 +190,8 @@ internal sealed class StoredReplies
         while (!records.IsEmpty)
         {
             StoredReply record = First(records);
-            Add(new OnceRequest(record.Token, record.Fingerprint, record.Slot, record.Version), record.Reply, record.ExpiresAt);
+            Add(new OnceRequest(record.Token, record.Fingerprint, record.Slot, record.Version), record.Reply,
+                record.ExpiresAt);
             records = records[record.Length..];
         }
 

@@ -45,7 +45,8 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
         }
     }
 
-    public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) => OnFieldChanged(field);
+    public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) =>
+        OnFieldChanged(field);
 
     /// <summary>Starts buffering key-miss events, so that a read that is retried does not publish them twice.</summary>
     public void BeginRead() => _isReading = true;

@@ -85,7 +85,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
                     Database = databases is null
                         ? 0 : BinaryPrimitives.ReadInt32LittleEndian(databases.AsSpan(i * sizeof(int))),
                     PendingError = refusals?.ReadBytes(ReadLength(refusals)) ?? [],
-                    IncarnationId = runs is null ? 0 : BinaryPrimitives.ReadInt64LittleEndian(runs.AsSpan(i * sizeof(long))),
+                    IncarnationId = runs is null
+                        ? 0
+                        : BinaryPrimitives.ReadInt64LittleEndian(runs.AsSpan(i * sizeof(long))),
                     IsSuspended = suspended is not null && suspended.AsSpan(i, 1)[0] != 0,
                 });
             }

@@ -186,7 +186,8 @@ internal sealed class RdbReader
                 throw new RdbUnsupportedException(
                     "It has hash templates of Redis 8.10, which this server does not have");
             default:
-                throw RdbFormat.IsKnown(_version, GroupVersion) ? _input.CorruptionError($"Unknown record {(byte)opcode}")
+                throw RdbFormat.IsKnown(_version, GroupVersion)
+                    ? _input.CorruptionError($"Unknown record {(byte)opcode}")
                     : new RdbUnsupportedException($"It has a record {(byte)opcode} of RDB version {_version}, which this server does not know");
         }
     }

@@ -13,7 +13,8 @@ internal sealed class StreamSupplement
     /// Whether a placeholder consumer with an empty name must be written, because Redis 7.0's format requires an owner
     /// for every pending entry.
     /// </summary>
-    public static bool NeedsPlaceholderConsumer(StreamGroup group) => group.ReleasedCount > 0 && group.FindConsumer(default) is null;
+    public static bool NeedsPlaceholderConsumer(StreamGroup group) =>
+        group.ReleasedCount > 0 && group.FindConsumer(default) is null;
 
     /// <summary>Writes the field if the stream needs one. Call it before writing the key.</summary>
     public static void Write(StreamValue stream, RdbOutput output)

@@ -87,11 +87,13 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     /// <param name="code">The source, including the shebang line.</param>
     /// <param name="replaces">Whether to replace an existing library of the same name.</param>
     /// <param name="error">The error reply, if loading failed.</param>
-    /// <param name="conflictingLibrary">The library that already defines one of the functions, if that caused the failure.</param>
+    /// <param name="conflictingLibrary">The library that already defines one of the functions, if that caused the
+    /// failure.</param>
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? conflictingLibrary) =>
         Load(code, replaces, isRequested: true, out error, out conflictingLibrary);
 
-    private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error, out string? conflictingLibrary)
+    private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error,
+        out string? conflictingLibrary)
     {
         conflictingLibrary = null;
         if (!LibraryHeader.TryRead(code, out string name, out int codeStart, out error))

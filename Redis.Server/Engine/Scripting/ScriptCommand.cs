@@ -8,8 +8,8 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
     KeyFlags keys)
     : Command(name, -3, CommonFlags | flags, AclCategories.Scripting, handler, Engine.Keys.Counted(2, keys))
 {
-    private const CommandFlags CommonFlags = CommandFlags.NoScript | CommandFlags.SkipMonitor | CommandFlags.NoMandatoryKeys |
-        CommandFlags.Stale | CommandFlags.MovableKeys;
+    private const CommandFlags CommonFlags = CommandFlags.NoScript | CommandFlags.SkipMonitor |
+        CommandFlags.NoMandatoryKeys | CommandFlags.Stale | CommandFlags.MovableKeys;
 
     public override bool NeedsCallerRights => true;
 

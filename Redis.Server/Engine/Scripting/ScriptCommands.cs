@@ -11,11 +11,13 @@ internal static class ScriptCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new ScriptCommand("eval", CommandFlags.Logged | CommandFlags.MayReplicate, Eval,
-            static (scripts, args) => ScriptHeader.HasShebang(args[1]) && IsKnownRead(scripts.Cache.FindBySource(args[1])),
+            static (scripts, args) =>
+                ScriptHeader.HasShebang(args[1]) && IsKnownRead(scripts.Cache.FindBySource(args[1])),
             ReadWrite)
         {
             Traits = CommandTraits.NamesScript,
-            IsInferredRead = static (scripts, args) => scripts.Cache.FindBySource(args[1]) is { IsInferredReadOnly: true },
+            IsInferredRead = static (scripts, args) =>
+                scripts.Cache.FindBySource(args[1]) is { IsInferredReadOnly: true },
         },
         // The first run of a new script goes through the log, so that every replica caches the script.
         new ScriptCommand("eval_ro", CommandFlags.ReadOnly, EvalReadOnly,

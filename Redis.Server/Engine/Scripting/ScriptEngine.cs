@@ -159,8 +159,8 @@ internal sealed class ScriptEngine : IDisposable
     /// <summary>Runs a library's top-level code and returns the functions it registers, or null on error.</summary>
     /// <param name="library">The compiled library code.</param>
     /// <param name="isRequested">
-    /// False if the library is being restored. It has loaded successfully before, so <see cref="ScriptMonitor"/> does not
-    /// monitor it.
+    /// False if the library is being restored. It has loaded successfully before, so <see cref="ScriptMonitor"/> does
+    /// not monitor it.
     /// </param>
     /// <param name="error">The error message, if loading failed.</param>
     public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
@@ -296,13 +296,16 @@ internal sealed class ScriptEngine : IDisposable
                 WriteError(ErrorText(lua), name, IsCounted(lua));
                 break;
             case LuaOutcome.Stopped when _monitor.LastVerdict == ScriptVerdict.OutOfMemory:
-                WriteError($"ERR Script stopped: not enough memory, it may use {limits.Memory} bytes (script-max-memory).", name);
+                WriteError(
+                    $"ERR Script stopped: not enough memory, it may use {limits.Memory} bytes (script-max-memory).",
+                    name);
                 break;
             case LuaOutcome.Stopped when _monitor.LastVerdict != ScriptVerdict.Continue:
                 WriteError("ERR Script killed by user with SCRIPT KILL...", name);
                 break;
             default:
-                WriteError($"ERR Script stopped after {limits.Instructions} instructions (script-max-instructions).", name);
+                WriteError(
+                    $"ERR Script stopped after {limits.Instructions} instructions (script-max-instructions).", name);
                 break;
         }
 
@@ -355,7 +358,8 @@ internal sealed class ScriptEngine : IDisposable
 
         return "ERR " + lua.TypeOf(-1) switch
         {
-            LuaType.String => ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindLocation(lua)),
+            LuaType.String =>
+                ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindLocation(lua)),
             LuaType.Number => LuaNumbers.Format(lua.Number(-1), 14),
             LuaType.Boolean => lua.IsTrue(-1) ? "true" : "false",
             _ => lua.TypeName(-1),
@@ -448,7 +452,8 @@ internal sealed class ScriptEngine : IDisposable
     private int Register(LuaThread lua)
     {
         string? description = lua.TypeOf(3) == LuaType.String ? Encoding.Latin1.GetString(lua.Bytes(3)) : null;
-        ScriptHeader.ParseFlags(Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),
+        ScriptHeader.ParseFlags(
+            Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),
             out ScriptFlags flags);
         _registered.Add(new RegisteredFunction(Encoding.Latin1.GetString(lua.Bytes(1)), flags, description));
         return 0;

@@ -61,7 +61,8 @@ internal sealed class Scripts : IDisposable
     public void Dispose() => _engine?.Dispose();
 
     private bool IsRead(string name) =>
-        Context.Table.Find(Encoding.Latin1.GetBytes(name)) is { Subcommands.Count: 0, MayWrite: false, EntersLog: false }
-            command && !command.Has(CommandFlags.NoScript)
+        Context.Table.Find(Encoding.Latin1.GetBytes(name))
+            is { Subcommands.Count: 0, MayWrite: false, EntersLog: false } command
+            && !command.Has(CommandFlags.NoScript)
         && (command.Handler is not null || (KeylessCommands.Has(command) && !command.Has(CommandFlags.Blocking)));
 }

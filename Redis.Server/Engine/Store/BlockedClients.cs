@@ -20,7 +20,8 @@ internal sealed record BlockedClient(
     /// Whether this may be XREADGROUP with CLAIM, which also waits for other consumers' pending entries to become idle.
     /// It must be rechecked at <see cref="WakeAt"/>.
     /// </summary>
-    public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame) && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
+    public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame)
+        && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
 
     /// <summary>
     /// The earliest time at which an entry can be claimed. This is a cache, not replicated state; 0 is always safe.

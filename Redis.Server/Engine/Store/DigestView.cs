@@ -154,7 +154,9 @@ internal sealed class DigestView
         }
     }
 
-    /// <summary>The expiry time is left out, because <see cref="StoredReplies.ExpireBy"/> changes it in place.</summary>
+    /// <summary>
+    /// The expiry time is left out, because <see cref="StoredReplies.ExpireBy"/> changes it in place.
+    /// </summary>
     private int AddAnswer(ReadOnlySpan<byte> records)
     {
         StoredReply answer = StoredReplies.First(records);

@@ -4,8 +4,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The keys and values of a database. A key with a small value is packed into one record of a <see cref="RecordArena"/>
-/// and needs no heap object. Any other value is stored out of line, as an <see cref="OutOfLineValue"/>. A small collection
-/// is also out of line while a log entry modifies it, and is packed again when that entry has been applied.
+/// and needs no heap object. Any other value is stored out of line, as an <see cref="OutOfLineValue"/>. A small
+/// collection is also out of line while a log entry modifies it, and is packed again when that entry has been applied.
 /// </summary>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
@@ -222,7 +222,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     {
         ref KeyEntry entry = ref EntryAt(index);
         return BytesPerEntry +
-            (entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Bytes : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
+            (entry.IsOutOfLine
+                ? _outOfLine[entry.OutOfLineIndex].Bytes
+                : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
     }
 
     /// <summary>Prefetches the records or out-of-line slots of the keys with these hashes.</summary>

@@ -260,7 +260,9 @@ internal sealed class Keyspace
         return expired;
     }
 
-    /// <summary>Reschedules a hash for <see cref="RemoveExpired"/> after the expiry times of its fields changed.</summary>
+    /// <summary>
+    /// Reschedules a hash for <see cref="RemoveExpired"/> after the expiry times of its fields changed.
+    /// </summary>
     public void ScheduleFieldExpiry(ReadOnlySpan<byte> key, HashValue hash)
     {
         if (hash.Expiry is { } fields)
@@ -590,11 +592,13 @@ internal sealed class Keyspace
     /// <summary>Whether the key appears absent: it has expired, or it is a hash whose fields all have.</summary>
     private bool AppearsAbsent(in KeyEntry entry, int index) =>
         IsExpired(entry.ExpirySlot)
-            || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value && AreAllFieldsExpired(value));
+            || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value
+                && AreAllFieldsExpired(value));
 
     private bool AreAllFieldsExpired(RedisObject value)
     {
-        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock && value.EarliestExpiry >= _databases.Now;
+        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
+            && value.EarliestExpiry >= _databases.Now;
         return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
     }
 

@@ -107,8 +107,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Allocates a record with a header and a name; the caller writes the value. Returns <see cref="NullAddress"/> if the
-    /// arena is full.
+    /// Allocates a record with a header and a name; the caller writes the value. Returns <see cref="NullAddress"/> if
+    /// the arena is full.
     /// </summary>
     public uint Add(RecordHeader header, ReadOnlySpan<byte> name)
     {

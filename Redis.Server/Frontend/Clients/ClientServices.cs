@@ -19,7 +19,9 @@ internal sealed class ClientServices
 
     public required Databases Databases { get; init; }
 
-    /// <summary>The groups that share the slots; null while this group is alone and has all slots. Any thread.</summary>
+    /// <summary>
+    /// The groups that share the slots; null while this group is alone and has all slots. Any thread.
+    /// </summary>
     public ITopology? Topology => Host.Router?.Topology;
 
     /// <summary>

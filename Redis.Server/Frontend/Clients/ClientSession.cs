@@ -46,8 +46,8 @@ internal sealed class ClientSession
     public bool IsAuthenticated { get; set; }
 
     /// <summary>
-    /// When it was admitted without a password, by the leader's clock (<see cref="ReplicatedUsers.LocksOut"/>); otherwise
-    /// 0.
+    /// When it was admitted without a password, by the leader's clock (<see cref="ReplicatedUsers.LocksOut"/>);
+    /// otherwise 0.
     /// </summary>
     public long AdmittedAt { get; set; }
 

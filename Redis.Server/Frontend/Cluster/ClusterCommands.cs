@@ -40,7 +40,8 @@ internal static class ClusterCommands
 
     private delegate void GroupHandler(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply);
 
-    private delegate void ClientIndependentHandler(ClientServices services, GroupView group, CommandArgs args, RespWriter reply);
+    private delegate void ClientIndependentHandler(ClientServices services, GroupView group, CommandArgs args,
+        RespWriter reply);
 
     private static void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -221,7 +222,8 @@ internal static class ClusterCommands
     private static void ShowNode(in NodeView node, ServerOptions options, RespWriter reply)
     {
         bool hasBoth = ClientPorts.HasPlainAndTls(options);
-        (string host, int port) = ClientPorts.EndpointOf(node.Address, options, withTls: !hasBoth && options.PeersUseTls);
+        (string host, int port) =
+            ClientPorts.EndpointOf(node.Address, options, withTls: !hasBoth && options.PeersUseTls);
         reply.MapHeader(hasBoth ? 8 : 7);
         reply.BulkString("id"u8);
         reply.BulkString(node.Id);
@@ -373,7 +375,8 @@ internal static class ClusterCommands
         Keyspace keyspace = client.Services.Databases[0];
         SlotIndex index = IndexOf(client);
         index.Complete();
-        int[] keys = [.. index.KeysOf((int)slot).Where(i => !keyspace.IsExpiredAt(i)).Take((int)Math.Min(count, int.MaxValue))];
+        int[] keys =
+            [.. index.KeysOf((int)slot).Where(i => !keyspace.IsExpiredAt(i)).Take((int)Math.Min(count, int.MaxValue))];
         reply.ArrayHeader(keys.Length);
         foreach (int key in keys)
             reply.BulkString(keyspace.KeyAt(key));

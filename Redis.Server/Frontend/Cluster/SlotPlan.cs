@@ -62,7 +62,8 @@ internal sealed class SlotPlan
 
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            bool isEnding = _owners[slot] != Nobody && migrating[slot] != Nobody; // the target has completed the migration
+            // the target has completed the migration
+            bool isEnding = _owners[slot] != Nobody && migrating[slot] != Nobody;
             _targets[slot] = isEnding ? Nobody : importing[slot];
             _owners[slot] = _owners[slot] != Nobody ? _owners[slot] : migrating[slot];
             if (_owners[slot] == Nobody)

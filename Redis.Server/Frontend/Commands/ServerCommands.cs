@@ -63,7 +63,8 @@ internal static class ServerCommands
         return sections;
     }
 
-    private static void WriteText(string info, RespWriter reply) => reply.VerbatimString("txt"u8, ByteText.Encode(info));
+    private static void WriteText(string info, RespWriter reply) =>
+        reply.VerbatimString("txt"u8, ByteText.Encode(info));
 
     /// <summary>
     /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Every acknowledged write is in the log, so SAVE only speeds up the

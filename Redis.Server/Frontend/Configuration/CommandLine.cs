@@ -59,7 +59,9 @@ internal static class CommandLine
         return options;
     }
 
-    /// <summary>Whether an argument names an option whose value is the next argument, whatever that looks like.</summary>
+    /// <summary>
+    /// Whether an argument names an option whose value is the next argument, whatever that looks like.
+    /// </summary>
     public static bool TakesNextArgument(string argument) =>
         IsName(argument) && argument != "--save" && ConfigTokenizer.Split(argument[2..]) is [_];
 

@@ -48,7 +48,8 @@ internal sealed class CompatibilityOptions
             Alias = "slaveof",
             Adjust = words =>
                 string.Join(' ', words).Equals("no one", StringComparison.OrdinalIgnoreCase) ? [] : words,
-            RequiredValue = ([], "nodes join with RAFT.CLUSTER JOIN, and the command REPLICAOF makes their cluster follow a Redis"),
+            RequiredValue =
+                ([], "nodes join with RAFT.CLUSTER JOIN, and the command REPLICAOF makes their cluster follow a Redis"),
         });
 
         _table.BeginSection(OptionSection.Data);

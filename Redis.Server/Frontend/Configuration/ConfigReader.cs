@@ -48,8 +48,11 @@ internal sealed class ConfigReader
             string line = raw.Trim(' ', '\t');
             if (line.Length == 0 || line[0] == '#')
                 continue;
-            foreach (Directive directive in Resolve(new(source, number, line, ConfigTokenizer.SplitLine(line) ?? []), depth))
+            foreach (Directive directive
+                in Resolve(new(source, number, line, ConfigTokenizer.SplitLine(line) ?? []), depth))
+            {
                 yield return directive;
+            }
         }
     }
 

@@ -7,8 +7,9 @@ internal sealed class DiagnosticsSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
 
-    private readonly IntegerOption _slowLogSlowerThan = table.BeginSection(OptionSection.Diagnostics).Add(new IntegerOption(
-        "slowlog-log-slower-than", 10000, -1, long.MaxValue, "µs", None,
+    private readonly IntegerOption _slowLogSlowerThan = table.BeginSection(OptionSection.Diagnostics)
+        .Add(new IntegerOption(
+            "slowlog-log-slower-than", 10000, -1, long.MaxValue, "µs", None,
         "Run time above which a command is kept in the slow log; -1: none, 0: all.")
     { ValkeyName = "commandlog-execution-slower-than" });
 

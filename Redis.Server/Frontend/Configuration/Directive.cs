@@ -28,7 +28,8 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     public string NamePrefix => Text.AsSpan().IndexOfAnyExcept(NameCharacters) is >= 0 and int end ? Text[..end] : Text;
 
     /// <summary>A copy whose text omits the value, for error messages that must not reveal a password.</summary>
-    public Directive Redacted => NamePrefix.Length == Text.Length ? this : this with { Text = $"{NamePrefix} (hidden)" };
+    public Directive Redacted =>
+        NamePrefix.Length == Text.Length ? this : this with { Text = $"{NamePrefix} (hidden)" };
 
     public ConfigurationException ToException(string reason) => new(Source, Line, Text, reason);
 }

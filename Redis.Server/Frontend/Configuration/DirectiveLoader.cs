@@ -50,7 +50,10 @@ internal static class DirectiveLoader
         if (TryApplySpecial(options, directive))
             return;
         if (options.Table.Find(directive.Name) is not { } option)
-            throw shown.ToException($"Bad directive or wrong number of arguments{FormatSuggestion(options, directive.NamePrefix)}");
+        {
+            throw shown.ToException(
+                $"Bad directive or wrong number of arguments{FormatSuggestion(options, directive.NamePrefix)}");
+        }
         if (directive.Words.Count < 2 && !option.Has(OptionFlags.MultiWord))
             throw shown.ToException("wrong number of arguments");
         if (option.Load(directive.ArgumentsFor(option)) is { } reason)
@@ -60,7 +63,8 @@ internal static class DirectiveLoader
 
     private static string FormatSuggestion(ServerOptions options, string name) =>
         options.Table.Find(name) is not null ? ". Write a space between an option and its value"
-        : NameSuggestion.Find(name, options.Table.All.Select(option => option.Name).Concat(SpecialDirectives)) is { } meant
+        : NameSuggestion.Find(name, options.Table.All.Select(option => option.Name).Concat(SpecialDirectives))
+            is { } meant
             ? $". Did you mean {meant}?" : "";
 
     private static bool TryApplySpecial(ServerOptions options, Directive directive)

@@ -57,7 +57,8 @@ internal static class OptionConstraints
     /// Requires a timeout to exceed an interval. If the election timeout is not longer than the heartbeat and timer
     /// intervals, followers start elections endlessly.
     /// </summary>
-    private static OptionConstraint RequireLonger(string name, Func<TimeSpan> time, string interval, Func<TimeSpan> length) =>
+    private static OptionConstraint RequireLonger(string name, Func<TimeSpan> time, string interval,
+        Func<TimeSpan> length) =>
         new(name, interval, () => time() > length() ? null
             : $"{name} ({time().TotalMilliseconds}) has to be longer than {interval} ({length().TotalMilliseconds}), better several times as long");
 

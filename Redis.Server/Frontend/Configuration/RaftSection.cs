@@ -24,7 +24,8 @@ internal sealed class RaftSection(OptionTable table)
     public string Address => _address.Value;
 
     private readonly WordsOption _bootstrap = table.Add(new WordsOption(
-        "raft.bootstrap", [], ',', "host:port,host:port,... | host:port/nodes", OptionFlags.Immutable | OptionFlags.NotInRedis,
+        "raft.bootstrap", [], ',', "host:port,host:port,... | host:port/nodes",
+        OptionFlags.Immutable | OptionFlags.NotInRedis,
         "Nodes that form a cluster by themselves, the same on each of them: a list, or one name of all and how many there must be; empty: use RAFT.CLUSTER INIT and JOIN.",
         CheckBootstrap));
 

@@ -184,7 +184,9 @@ internal sealed class ServerOptions(OptionTable table)
 
     /// <summary>raft.addr or, if that is not set, the first externally reachable address with the peer port.</summary>
     public string AdvertisedAddress =>
-        Raft.Address.Length > 0 ? HostPort.WithoutBrackets(Raft.Address) : $"{LocalAddresses.FirstReachable(Bind)}:{AdvertisedPort}";
+        Raft.Address.Length > 0
+            ? HostPort.WithoutBrackets(Raft.Address)
+            : $"{LocalAddresses.FirstReachable(Bind)}:{AdvertisedPort}";
 
     /// <summary>
     /// The port of <see cref="AdvertisedAddress"/>. Unlike the address, it is known without listing network interfaces.

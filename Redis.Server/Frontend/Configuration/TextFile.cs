@@ -43,5 +43,6 @@ internal static class TextFile
     }
 
     /// <summary>Returns the line ending that the text uses, so that appended lines can match it.</summary>
-    public static string DetectLineEnding(string text) => text.Contains("\r\n", StringComparison.Ordinal) ? "\r\n" : "\n";
+    public static string DetectLineEnding(string text) =>
+        text.Contains("\r\n", StringComparison.Ordinal) ? "\r\n" : "\n";
 }

@@ -113,8 +113,8 @@ internal sealed class ClientConnection
         (_socket.Length + Local.RequestBytes, Math.Max(0, _socket.Capacity - _socket.Length - Local.RequestBytes));
 
     /// <summary>Memory that it uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
-    public long MemoryBytes => BaseBytes + _socket.Capacity + Output.Capacity + Transaction.Bytes + Local.ArgumentBytes +
-        Local.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
+    public long MemoryBytes => BaseBytes + _socket.Capacity + Output.Capacity + Transaction.Bytes +
+        Local.ArgumentBytes + Local.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
 
     /// <summary>Serves the client until either side ends the connection.</summary>
     /// <param name="isOverLimit">Whether maxclients was reached, so that it may stay only if it is a node.</param>
@@ -301,7 +301,8 @@ internal sealed class ClientConnection
                 await room.ConfigureAwait(false);
 
             if (needsInput
-                && (Requests.HasInputEnded || !_socket.Add(await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
+                && (Requests.HasInputEnded
+                    || !_socket.Add(await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
             {
                 OnInputEnded();
                 _closing = true;

@@ -19,7 +19,9 @@ internal interface IServerHost : IRequestHost
 
     IApplyLoop ApplyLoop { get; }
 
-    /// <summary>Whether the node is uninitialized, joining, loading or serving, and what it answers meanwhile.</summary>
+    /// <summary>
+    /// Whether the node is uninitialized, joining, loading or serving, and what it answers meanwhile.
+    /// </summary>
     Admission Admission { get; }
 
     /// <summary>Holds clients' requests back while there is no leader.</summary>
@@ -31,7 +33,9 @@ internal interface IServerHost : IRequestHost
     /// <summary>The members and the leader, as this node knows them now.</summary>
     GroupView Group { get; }
 
-    /// <summary>Whether this node is what Redis calls a replica: a member, or a joining node, that does not lead.</summary>
+    /// <summary>
+    /// Whether this node is what Redis calls a replica: a member, or a joining node, that does not lead.
+    /// </summary>
     bool IsFollower { get; }
 
     /// <summary>The feature level that all members support.</summary>
@@ -58,7 +62,9 @@ internal interface IServerHost : IRequestHost
     /// <summary>The wall-clock time that this node would give an entry as the leader, in Unix milliseconds.</summary>
     long Time { get; }
 
-    /// <summary>On the leader, the cluster time of an entry appended now. It is never less than the last entry's.</summary>
+    /// <summary>
+    /// On the leader, the cluster time of an entry appended now. It is never less than the last entry's.
+    /// </summary>
     long NextEntryTime { get; }
 
     SnapshotManager Snapshots { get; }

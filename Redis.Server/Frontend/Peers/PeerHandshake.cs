@@ -21,8 +21,8 @@ internal enum PeerPurpose
 /// The outbound side of the handshake that turns a client connection into a peer connection, so that a node needs only
 /// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
 /// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The ids keep a
-/// node from talking to whichever process now has a member's old address. <see cref="InboundPeerHandshake"/> is the inbound
-/// side.
+/// node from talking to whichever process now has a member's old address. <see cref="InboundPeerHandshake"/> is the
+/// inbound side.
 /// </summary>
 internal static class PeerHandshake
 {

@@ -138,7 +138,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         client.Session.LastCommand = command.FullName;
         bool needsAuth = NeedsAuth(client, command);
         AclDenial denial = needsAuth ? default : _access.Check(command, args);
-        bool needsCurrentState = (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.ReplicatesUsers)
+        bool needsCurrentState =
+            (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.ReplicatesUsers)
             || (!needsAuth && MayLackMemory(command));
         if (needsCurrentState && Barrier.TryRequest())
             return false;

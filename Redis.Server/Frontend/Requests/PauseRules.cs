@@ -30,7 +30,8 @@ internal static class PauseRules
             PauseKind.All => true,
             PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.WaitsInPause,
             PauseKind.Write =>
-                command.MayWrite && !(command is ScriptCommand script && script.IsDeclaredReadOnly(services.Scripts, args)),
+                command.MayWrite
+                    && !(command is ScriptCommand script && script.IsDeclaredReadOnly(services.Scripts, args)),
             _ => false,
         };
     }

@@ -36,7 +36,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
 
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
-        bool setsUser = command == AclCommands.SetUser && services.ReplicatesUsers && !services.UserEntries.HasInvalidRule(args);
+        bool setsUser = command == AclCommands.SetUser && services.ReplicatesUsers
+            && !services.UserEntries.HasInvalidRule(args);
         bool changesUsers = setsUser || (command == AclCommands.DelUser && services.ReplicatesUsers);
         if (changesUsers && services.HasPeers
             && services.UserEntries.CheckPeerLockout(args, services.Options) is { } reason)

@@ -67,7 +67,8 @@ internal sealed class SubscriptionBarrier(IApplyLoop application, IConsensus con
             return false;
 
         application.Complete(start.Client.Requests, reply =>
-            reply.Raw(start.Client.Requests.HasInputEnded ? [] : consensus.RefusalUnlessLeader() ?? Admission.NoLeader));
+            reply.Raw(
+                start.Client.Requests.HasInputEnded ? [] : consensus.RefusalUnlessLeader() ?? Admission.NoLeader));
         return true;
     }
 

@@ -181,7 +181,9 @@ internal static class TransactionControl
         End(client);
     }
 
-    /// <summary>Redacts passwords in local commands, whose originals stay in <see cref="TransactionLocalCommands"/>.</summary>
+    /// <summary>
+    /// Redacts passwords in local commands, whose originals stay in <see cref="TransactionLocalCommands"/>.
+    /// </summary>
     private static byte[] InLog(ClientConnection client, Command command, byte[] frame) =>
         command is LocalCommand ? client.Services.Secrets.Redact(command, frame) : frame;
 

@@ -10,7 +10,8 @@ namespace Redis.Server.Frontend;
 /// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>
 /// <param name="IsRead">Whether the client waits for a read index.</param>
 internal readonly record struct Proposer(
-    RequestStream? Stream, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false, bool IsRead = false)
+    RequestStream? Stream, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false,
+    bool IsRead = false)
 {
     /// <summary>The write. Its slot cannot be reused before Raft has reported its outcome.</summary>
     public ClientRequest? Request => Stream?[Number];

@@ -56,8 +56,8 @@ internal static class AclFile
         AtomicFile.Write(path, AclText.Bytes(text.ToString()));
     }
 
-    private static void ParseLine(string path, int number, string line, AclRules rules, Dictionary<string, AclRights> users,
-        StringBuilder errors)
+    private static void ParseLine(string path, int number, string line, AclRules rules,
+        Dictionary<string, AclRights> users, StringBuilder errors)
     {
         if (line is [] or ['#', ..])
             return;

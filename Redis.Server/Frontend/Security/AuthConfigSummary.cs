@@ -20,7 +20,8 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
     /// <param name="nodes">Names the user of nodes, which does not count.</param>
     /// <param name="clusterId">Salts the digest.</param>
     /// <param name="requirePass">The hash of a password: the demand as it would be with that as requirepass.</param>
-    public static AuthConfigSummary Of(UserDirectory users, RaftSection nodes, string clusterId, string? requirePass = null)
+    public static AuthConfigSummary Of(UserDirectory users, RaftSection nodes, string clusterId,
+        string? requirePass = null)
     {
         StringBuilder text = new(clusterId);
         foreach (AclUser user in users.All)

@@ -6,7 +6,8 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// Warns when a certificate of this node has expired or expires soon: at startup, after a reload, and daily.
 /// </summary>
-internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExpiry>> terms, ILogger logger) : IDisposable
+internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExpiry>> terms, ILogger logger)
+    : IDisposable
 {
     private static readonly TimeSpan WarningPeriod = TimeSpan.FromDays(30);
     private static readonly TimeSpan Day = TimeSpan.FromDays(1);
@@ -41,7 +42,8 @@ internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExp
             {
                 logger.LogWarning(
                     "{Option}: the certificate '{Subject}' expires on {End}, in {Days} days. Then other nodes and clients refuse this node: {Advice}",
-                    term.Option, term.Subject, CertificateCheck.FormatTime(term.ExpiresAt), (int)(term.ExpiresAt - now).TotalDays,
+                    term.Option, term.Subject, CertificateCheck.FormatTime(term.ExpiresAt),
+                    (int)(term.ExpiresAt - now).TotalDays,
                     Advice(term));
             }
         }

@@ -14,7 +14,10 @@ internal static class ConfiguredUsers
     {
         SecuritySection section = options.Security;
         if (section.AclFile.Length > 0 && section.Users.Count > 0)
-            throw new ConfigurationException("the configuration", 0, $"aclfile {section.AclFile}", FileAndDirectivesError);
+        {
+            throw new ConfigurationException(
+                "the configuration", 0, $"aclfile {section.AclFile}", FileAndDirectivesError);
+        }
 
         if (section.RequirePass.Length > 0)
             users.SetDefaultPassword(section.RequirePass);
@@ -70,7 +73,8 @@ internal static class ConfiguredUsers
         string usual = AclText.Rules(plain.Default.Rights);
         return
         [
-            .. users.LocalUsers.Select(own => users.Find(own.Name)).OfType<AclUser>() // skips users deleted through the log
+            // skips users deleted through the log
+            .. users.LocalUsers.Select(own => users.Find(own.Name)).OfType<AclUser>()
                 .Where(user => user.Name != UserDirectory.DefaultName || AclText.Rules(user.Rights) != usual)
                 .Select(user => ByteText.Decode(AclText.Bytes(AclText.Line(user.Name, user.Rights)))),
         ];
@@ -84,10 +88,16 @@ internal static class ConfiguredUsers
             throw InvalidDirective(directive, words[0], AclRules.InvalidName["ERR ".Length..]);
 
         if (!seen.Add(words[0]))
-            throw InvalidDirective(directive, words[0], "Duplicate user found. A user can only be defined once in config files");
+        {
+            throw InvalidDirective(
+                directive, words[0], "Duplicate user found. A user can only be defined once in config files");
+        }
 
         if (!AclRules.TryMerge([.. words.Skip(1)], out List<string> merged, out string unmatched))
-            throw InvalidDirective(directive, unmatched, $"Unmatched parenthesis in acl selector starting at '{unmatched}'.");
+        {
+            throw InvalidDirective(
+                directive, unmatched, $"Unmatched parenthesis in acl selector starting at '{unmatched}'.");
+        }
 
         AclRights rights = rules.NewUser();
         foreach (string rule in merged)
@@ -110,6 +120,7 @@ internal static class ConfiguredUsers
         bool isOpen = word is ['+' or '-' or '~' or '%' or '&' or '(', ..] || word == AclText.OfOption(name);
         return (directive
             with
-        { Text = $"user {name} (hidden)" }).ToException($"Error in user declaration '{(isOpen ? word : "(hidden)")}': {reason}");
+        { Text = $"user {name} (hidden)" })
+        .ToException($"Error in user declaration '{(isOpen ? word : "(hidden)")}': {reason}");
     }
 }

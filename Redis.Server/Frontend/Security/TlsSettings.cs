@@ -166,8 +166,8 @@ internal sealed class TlsSettings
         {
             if (options.Tls.CaCertDir.Length > 0)
             {
-                files.AddRange(Directory.EnumerateFiles(options.ResolvePath(options.Tls.CaCertDir)).Where(IsCertificateFile)
-                    .Order(StringComparer.Ordinal));
+                files.AddRange(Directory.EnumerateFiles(options.ResolvePath(options.Tls.CaCertDir))
+                    .Where(IsCertificateFile) .Order(StringComparer.Ordinal));
             }
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
@@ -217,7 +217,8 @@ internal sealed class TlsSettings
                 ? X509Certificate2.CreateFromEncryptedPemFile(certPath, passphrase, keyPath)
                 : X509Certificate2.CreateFromPemFile(certPath, keyPath);
             chain.RemoveAt(0);
-            return SslStreamCertificateContext.Create(TlsHandshake.PrepareCertificate(certificate), chain, offline: true);
+            return SslStreamCertificateContext.Create(
+                TlsHandshake.PrepareCertificate(certificate), chain, offline: true);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
             or CryptographicException or ArgumentException)

@@ -161,7 +161,10 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         process.WaitForExit(timeout + ExitTimeout);
         stop.ThrowIfCancellationRequested();
         if (hasTimedOut)
-            throw new IOException($"'{commandLine}' made no progress for {timeout.TotalSeconds:0} s, and was killed", failure);
+        {
+            throw new IOException(
+                $"'{commandLine}' made no progress for {timeout.TotalSeconds:0} s, and was killed", failure);
+        }
 
         if (failure is not (null or BrokenPipeException))
             System.Runtime.ExceptionServices.ExceptionDispatchInfo.Throw(failure);

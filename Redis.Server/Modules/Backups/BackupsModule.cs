@@ -15,7 +15,8 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
         options.Table.Constraints =
         [
             .. options.Table.Constraints,
-            new OptionConstraint("backup-every", "backup-to", () => backups.Interval > TimeSpan.Zero && backups.Destination.Length == 0
+            new OptionConstraint("backup-every", "backup-to",
+                () => backups.Interval > TimeSpan.Zero && backups.Destination.Length == 0
                 ? "backup-every needs a directory or program in backup-to" : null),
         ];
     }

@@ -105,7 +105,8 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
                 return "";
 
             IBackupStore store =
-                BackupStores.Open(Options.ResolvePath(Options.Backups.Destination), BackupStores.DefaultTimeout, _stop.Token);
+                BackupStores.Open(
+                    Options.ResolvePath(Options.Backups.Destination), BackupStores.DefaultTimeout, _stop.Token);
             using Timer renewing = new(_ => Renew(leader), null, RenewInterval, RenewInterval);
             (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
                 line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(Options.Backups.RetentionCount);

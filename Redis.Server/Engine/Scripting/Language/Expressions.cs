@@ -122,8 +122,8 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     }
 
     private static string Rename(string name) =>
-        name == "goto" ? Translator.GeneratedPrefix + "goto" : name.StartsWith(Translator.GeneratedPrefix, StringComparison.Ordinal)
-            ? name + "_" : name;
+        name == "goto" ? Translator.GeneratedPrefix + "goto"
+        : name.StartsWith(Translator.GeneratedPrefix, StringComparison.Ordinal) ? name + "_" : name;
 
     private string NameOperand()
     {

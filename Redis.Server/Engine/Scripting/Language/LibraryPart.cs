@@ -50,7 +50,8 @@ internal sealed class LibraryPart
         {
             LuaToken token = _tokens[i];
             if (open.Count == 0 && i > start && EndsOperand(i - 1)
-                && (token.Kind == TokenKind.Name || (token.Kind == TokenKind.Symbol && StatementKeywords.Contains(token.Text))))
+                && (token.Kind == TokenKind.Name
+                    || (token.Kind == TokenKind.Symbol && StatementKeywords.Contains(token.Text))))
             {
                 _statements.Add(Classify(start, i));
                 start = i;
@@ -95,7 +96,9 @@ internal sealed class LibraryPart
             return ClosesAt(first + 1, last) ? _tokens[first + 2].Text : null;
         if (Is(first, "local"))
         {
-            return last == first + 1 || (Is(first + 2, "=") && IsUnaliased(first + 3, last)) ? _tokens[first + 1].Text : null;
+            return last == first + 1 || (Is(first + 2, "=") && IsUnaliased(first + 3, last))
+                ? _tokens[first + 1].Text
+                : null;
         }
 
         if (Is(first, "function"))
@@ -114,8 +117,11 @@ internal sealed class LibraryPart
     /// </summary>
     private string? RegisteredBy(int first, int last)
     {
-        if (last < first + 4 || !IsRedisTable(first) || !Is(first + 1, ".") || _tokens[first + 2].Text != "register_function")
+        if (last < first + 4 || !IsRedisTable(first) || !Is(first + 1, ".")
+            || _tokens[first + 2].Text != "register_function")
+        {
             return null;
+        }
         int at = first + 3;
         if (Is(at, "(") && ClosesAt(at, last))
         {

@@ -49,7 +49,8 @@ internal sealed class ResultBuffer(LuaMachine machine)
     {
         machine.CheckResult(length);
         byte[] larger =
-            BufferPool.Rent((int)Math.Min(Math.Max(Math.Max(length, _buffer.Length * 2L), InitialSize), Array.MaxLength));
+            BufferPool.Rent(
+                (int)Math.Min(Math.Max(Math.Max(length, _buffer.Length * 2L), InitialSize), Array.MaxLength));
         Written.CopyTo(larger);
         if (_buffer.Length > 0)
             BufferPool.Return(_buffer);

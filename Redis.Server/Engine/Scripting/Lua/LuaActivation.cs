@@ -52,4 +52,5 @@ internal static unsafe class LuaActivation
 /// <param name="Line">The line number.</param>
 /// <param name="IsMethodCall">Whether the call used method syntax, object:function().</param>
 /// <param name="CalledName">The name of the called function, or null if a tail call has replaced its frame.</param>
-internal readonly record struct LuaLocation(string Source, string ShortSource, int Line, bool IsMethodCall, string? CalledName);
+internal readonly record struct LuaLocation(string Source, string ShortSource, int Line, bool IsMethodCall,
+    string? CalledName);

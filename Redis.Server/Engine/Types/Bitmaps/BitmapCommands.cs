@@ -94,13 +94,15 @@ internal static class BitmapCommands
 
         int resultIfAbsent = wanted == 1 ? -1 : 0; // a missing key counts as endless zeros
         if (context.Reply.UsesRedis70Format
-            && !(context.TryReadString(args[1], out RedisValue first) && !TryReplyIfAbsent(context, first, resultIfAbsent)))
+            && !(context.TryReadString(args[1], out RedisValue first)
+                && !TryReplyIfAbsent(context, first, resultIfAbsent)))
         {
             return;
         }
 
         if (!TryRange(context, args, out long start, out long end)
-            || !context.TryReadString(args[1], out RedisValue value) || TryReplyIfAbsent(context, value, resultIfAbsent))
+            || !context.TryReadString(args[1], out RedisValue value)
+            || TryReplyIfAbsent(context, value, resultIfAbsent))
         {
             return;
         }

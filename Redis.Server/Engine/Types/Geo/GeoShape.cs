@@ -32,7 +32,8 @@ internal readonly record struct GeoShape
     private GeoPolygon? Polygon { get; init; }
 
     /// <summary>The greatest distance from the centre to a point of the shape.</summary>
-    private double BoundingRadius => _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
+    private double BoundingRadius =>
+        _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
 
     public static GeoShape Circle(GeoPoint centre, double radius) => new(centre, isCircle: true, radius, radius);
 

@@ -49,7 +49,8 @@ internal static class HashAccess
     }
 
     /// <summary>Publishes the event for modified fields and reschedules their expiry.</summary>
-    public static void OnFieldsChanged(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
+    public static void OnFieldsChanged(CommandContext context, ReadOnlySpan<byte> key, HashValue hash,
+        ReadOnlySpan<byte> name)
     {
         context.Keyspace.ScheduleFieldExpiry(key, hash);
         context.Keyspace.SignalModified(key, EventClass.Hash, name);
@@ -68,7 +69,8 @@ internal static class HashAccess
     }
 
     /// <summary>Publishes the events for removed fields, and deletes the key if the hash is empty.</summary>
-    public static void OnFieldsRemoved(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, ReadOnlySpan<byte> name)
+    public static void OnFieldsRemoved(CommandContext context, ReadOnlySpan<byte> key, HashValue hash,
+        ReadOnlySpan<byte> name)
     {
         OnFieldsChanged(context, key, hash, name);
         if (hash.Count > 0)

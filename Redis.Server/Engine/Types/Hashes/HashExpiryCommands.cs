@@ -42,7 +42,8 @@ internal static class HashExpiryCommands
     }
 
     private static Command ExpireRow(string name, CommandHandler handler) =>
-        new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.WithOptionsFirst(handler, 1),
+        new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
+            FieldBlock.WithOptionsFirst(handler, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
         { DeniesOomBefore = GroupVersion.Redis88Details };
 

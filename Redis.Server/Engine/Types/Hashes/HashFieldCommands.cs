@@ -7,7 +7,8 @@ internal static class HashFieldCommands
     [
         new("hgetdel", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, HGetDel,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Since = GroupVersion.Streams },
-        new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash, FieldBlock.WithOptionsFirst(HGetEx, 1),
+        new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
+            FieldBlock.WithOptionsFirst(HGetEx, 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)) { Since = GroupVersion.Streams },
         new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
             FieldBlock.WithOptionsFirst(HSetEx, 2),
@@ -36,7 +37,8 @@ internal static class HashFieldCommands
         for (int index = 4; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
-            isDeleted |= context.Keyspace.AddChangedField(args[index], hash is { Count: > 0 } && hash.Remove(args[index]));
+            isDeleted |=
+                context.Keyspace.AddChangedField(args[index], hash is { Count: > 0 } && hash.Remove(args[index]));
         }
 
         if (isDeleted)

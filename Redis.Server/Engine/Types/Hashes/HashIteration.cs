@@ -180,8 +180,8 @@ internal static class HashIteration
 
     private static void ScanTable(CommandContext context, HashValue hash, ScanOptions options)
     {
-        List<int> found = CollectionScan.Collect(options, context.Reply.UsesRedis70Format ? hash.ScanBuckets : hash.Scan,
-            out ulong cursor);
+        List<int> found = CollectionScan.Collect(
+            options, context.Reply.UsesRedis70Format ? hash.ScanBuckets : hash.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);
         int place = context.Reply.BeginDeferred();
         int count = 0;

@@ -33,7 +33,9 @@ internal sealed class HashRdbReader(DataOptions options)
     private byte[] ReadField(RdbInput input, HashValue hash)
     {
         byte[] field = input.ReadString();
-        return hash.Set(field, input.ReadString(), options) ? field : throw input.CorruptionError("A hash has a field twice");
+        return hash.Set(field, input.ReadString(), options)
+            ? field
+            : throw input.CorruptionError("A hash has a field twice");
     }
 
     private HashValue ReadHash(RdbInput input, RdbOrigin origin)

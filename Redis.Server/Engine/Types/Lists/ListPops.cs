@@ -131,7 +131,8 @@ internal static class ListPops
     }
 
     /// <summary>Pops and replies with an array of at most <paramref name="maxCount"/> elements.</summary>
-    public static void PopRange(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ListEnd end, long maxCount)
+    public static void PopRange(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ListEnd end,
+        long maxCount)
     {
         int count = (int)Math.Min(maxCount, list.Count);
         ListReplies.Range(context.Reply, list.At(end), count, end);
@@ -140,7 +141,8 @@ internal static class ListPops
     }
 
     /// <summary>Publishes the events for removed elements, and deletes the key if the list is empty.</summary>
-    public static void OnElementsRemoved(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ReadOnlySpan<byte> name)
+    public static void OnElementsRemoved(CommandContext context, ReadOnlySpan<byte> key, QuickList list,
+        ReadOnlySpan<byte> name)
     {
         context.Keyspace.Notify(EventClass.List, name, key);
         if (list.Count == 0)

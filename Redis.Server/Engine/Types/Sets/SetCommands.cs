@@ -44,7 +44,8 @@ internal static class SetCommands
     ];
 
     /// <summary>Publishes the events for removed members, and deletes the key if the set is empty.</summary>
-    public static void OnMembersRemoved(CommandContext context, ReadOnlySpan<byte> key, SetValue set, ReadOnlySpan<byte> name)
+    public static void OnMembersRemoved(CommandContext context, ReadOnlySpan<byte> key, SetValue set,
+        ReadOnlySpan<byte> name)
     {
         context.Keyspace.Notify(EventClass.Set, name, key);
         if (set.Count == 0)

@@ -230,8 +230,8 @@ internal static class SortedSetCommands
 
     private static void ScanTable(CommandContext context, Dict<double> members, ScanOptions options)
     {
-        List<int> found = CollectionScan.Collect(options, context.Reply.UsesRedis70Format ? members.ScanBuckets : members.Scan,
-            out ulong cursor);
+        List<int> found = CollectionScan.Collect(
+            options, context.Reply.UsesRedis70Format ? members.ScanBuckets : members.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);
         int place = context.Reply.BeginDeferred();
         int count = 0;

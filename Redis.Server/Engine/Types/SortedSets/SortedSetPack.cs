@@ -16,7 +16,8 @@ internal struct SortedSetPack
     public readonly int Count => _pack.Count / 2;
 
     /// <summary>Position of the entry of <paramref name="member"/>.</summary>
-    public readonly int Find(ReadOnlySpan<byte> member) => _pack.Find(PackedElement.FromText(member), _pack.First, skip: 1);
+    public readonly int Find(ReadOnlySpan<byte> member) =>
+        _pack.Find(PackedElement.FromText(member), _pack.First, skip: 1);
 
     public readonly double ScoreAt(int position) => ReadScore(_pack[_pack.Next(position)]);
 

@@ -35,7 +35,8 @@ internal sealed class IdTable<T>
 
     public IdPosition First => new(_first, 0);
 
-    public IdPosition Last => _end == _first ? new IdPosition(_end, 0) : new IdPosition(_end - 1, _pages[_end - 1].Count - 1);
+    public IdPosition Last =>
+        _end == _first ? new IdPosition(_end, 0) : new IdPosition(_end - 1, _pages[_end - 1].Count - 1);
 
     /// <summary>The copy-on-write generation. Data marked with an earlier one may be shared with a copy.</summary>
     public int Generation { get; private set; }
@@ -74,7 +75,8 @@ internal sealed class IdTable<T>
     {
         int page = LastPageFrom(id);
         int index = page < _first ? 0 : _pages[page].Find(id);
-        return page < _first ? First : index < _pages[page].Count ? new IdPosition(page, index) : new IdPosition(page + 1, 0);
+        return page < _first ? First
+            : index < _pages[page].Count ? new IdPosition(page, index) : new IdPosition(page + 1, 0);
     }
 
     /// <summary>Finds the last entry at or before <paramref name="id"/>; none if all are after it.</summary>

@@ -93,12 +93,16 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
         if (_block == block)
             _block = null;
-        if (removed.IsUnshared(nodes.Generation) && IsBlockBoundary(before) && IsBlockBoundary(end) && streamBytes >= MaxBlockSize)
+        if (removed.IsUnshared(nodes.Generation) && IsBlockBoundary(before) && IsBlockBoundary(end)
+            && streamBytes >= MaxBlockSize)
+        {
             _empty = block;
+        }
         return more;
     }
 
-    private bool IsIn(byte[] block, IdPosition place) => !nodes.IsNone(place) && nodes.ValueAt(place).Pack.BackingArray == block;
+    private bool IsIn(byte[] block, IdPosition place) =>
+        !nodes.IsNone(place) && nodes.ValueAt(place).Pack.BackingArray == block;
 
     /// <summary>Whether the block can have no more nodes beyond this position.</summary>
     private bool IsBlockBoundary(IdPosition place) => nodes.IsNone(place) || nodes.ValueAt(place).Pack.IsSlice;

@@ -112,7 +112,8 @@ internal static class StreamAdd
     /// Detects a duplicate and replies with the original entry's id. A command replicated from Redis always counts as
     /// one, because Redis propagates an XADD without an explicit id only if it added nothing.
     /// </summary>
-    private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers, ProducerArguments producer)
+    private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
+        ProducerArguments producer)
     {
         StreamId earlier = default;
         bool exists = producers is not null

@@ -46,8 +46,8 @@ internal struct StreamClaim
     /// Parses XAUTOCLAIM's arguments, including the start id and the maximum count. Returns false after replying with
     /// an error.
     /// </summary>
-    public static bool TryParseAutoClaim(CommandContext context, CommandArgs args, out StreamClaim claim, out StreamId start,
-        out long maxCount)
+    public static bool TryParseAutoClaim(CommandContext context, CommandArgs args, out StreamClaim claim,
+        out StreamId start, out long maxCount)
     {
         claim = new StreamClaim { _deliveryTime = context.Now, _deliveryCount = UnchangedCount };
         start = default;

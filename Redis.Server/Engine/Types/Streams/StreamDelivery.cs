@@ -53,8 +53,8 @@ internal static class StreamDelivery
     }
 
     /// <summary>
-    /// Returns at most <paramref name="maxCount"/> pending entries that have been idle long enough, in claim order. Deleted
-    /// entries are skipped.
+    /// Returns at most <paramref name="maxCount"/> pending entries that have been idle long enough, in claim order.
+    /// Deleted entries are skipped.
     /// </summary>
     public static List<StreamId> FindClaimable(
         CommandContext context, StreamValue stream, StreamGroup group, long minIdle, long maxCount)

@@ -211,7 +211,8 @@ internal sealed class StreamGroup : INamed
     public List<StreamId> GetReleased()
     {
         List<(long Time, StreamId Id)> found = [];
-        for (IdPosition at = _pending.First; found.Count < ReleasedCount && !_pending.IsNone(at); at = _pending.Next(at))
+        for (IdPosition at = _pending.First; found.Count < ReleasedCount && !_pending.IsNone(at);
+            at = _pending.Next(at))
         {
             if (_pending.ValueAt(at).Consumer == NoOwner)
                 found.Add((_pending.ValueAt(at).Time, _pending.IdAt(at)));

@@ -194,7 +194,8 @@ internal static class StreamGroupCommands
 
     /// <summary>Caps ENTRIESREAD at the number of entries ever added. Redis before 8 accepts any value.</summary>
     private static long ClampEntriesRead(CommandContext context, StreamValue stream, long entriesRead) =>
-        context.UsesRedis88Replies && entriesRead != StreamGroup.UnknownCount && (ulong)entriesRead > (ulong)stream.EntriesAdded
+        context.UsesRedis88Replies && entriesRead != StreamGroup.UnknownCount
+            && (ulong)entriesRead > (ulong)stream.EntriesAdded
             ? stream.EntriesAdded : entriesRead;
 
     private static bool FailMissingKey(CommandContext context)

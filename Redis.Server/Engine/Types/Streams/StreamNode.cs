@@ -104,7 +104,8 @@ internal struct StreamNode
     /// <summary>
     /// Flags the entry at a position as deleted, which moves no bytes. Call <see cref="CountDeleted"/> afterwards.
     /// </summary>
-    public void MarkDeleted(int position) => _pack.Replace(position, new PackedElement(_pack.IntegerAt(position) | Deleted));
+    public void MarkDeleted(int position) =>
+        _pack.Replace(position, new PackedElement(_pack.IntegerAt(position) | Deleted));
 
     /// <summary>Updates the master entry's counts for newly flagged entries.</summary>
     public void CountDeleted(int marked)

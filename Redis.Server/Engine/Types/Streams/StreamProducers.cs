@@ -48,7 +48,8 @@ internal sealed class StreamProducers
     public long Duplicates { get; set; }
 
     /// <summary>Whether the settings and counters have their defaults and no id is stored.</summary>
-    public bool IsDefault => (Duration, MaxSize, Added, Duplicates) == (DefaultDuration, DefaultMaxSize, 0, 0) && _records.Count == 0;
+    public bool IsDefault =>
+        (Duration, MaxSize, Added, Duplicates) == (DefaultDuration, DefaultMaxSize, 0, 0) && _records.Count == 0;
 
     /// <summary>All stored ids by entry id, possibly including expired ones.</summary>
     public IdTable<IdempotencyRecord> All => _records;
@@ -102,8 +103,11 @@ internal sealed class StreamProducers
     {
         Dict<bool> names = new();
         int ids = 0;
-        for (IdPosition at = _records.Last; !_records.IsNone(at) && !IsExpired(_records.IdAt(at), now); at = _records.Previous(at), ids++)
+        for (IdPosition at = _records.Last; !_records.IsNone(at) && !IsExpired(_records.IdAt(at), now);
+            at = _records.Previous(at), ids++)
+        {
             names.GetOrAdd(_records.ValueAt(at).Producer, out _) = true;
+        }
         return (names.Count, ids);
     }
 

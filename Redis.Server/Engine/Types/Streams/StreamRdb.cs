@@ -195,7 +195,8 @@ internal static class StreamRdb
         byte[] name = input.ReadString();
         StreamId last = ReadLengths(input);
         long read = type == RdbType.StreamListPacks ? stream.EntriesReadAt(last) : unchecked((long)input.ReadLength());
-        StreamGroup group = stream.AddGroup(name, last, read) ?? throw input.CorruptionError("A stream has a group twice");
+        StreamGroup group = stream.AddGroup(name, last, read)
+            ?? throw input.CorruptionError("A stream has a group twice");
         for (ulong left = input.ReadLength(); left > 0; left--)
         {
             StreamId id = ReadRaw(input);
@@ -221,7 +222,8 @@ internal static class StreamRdb
     {
         byte[] name = input.ReadString();
         long seen = input.ReadInt64LittleEndian();
-        StreamConsumer consumer = group.AddConsumer(name, seen) ?? throw input.CorruptionError("A group has a consumer twice");
+        StreamConsumer consumer = group.AddConsumer(name, seen)
+            ?? throw input.CorruptionError("A group has a consumer twice");
         consumer.ActiveTime = type >= RdbType.StreamListPacks3 ? input.ReadInt64LittleEndian() : seen;
         for (ulong left = input.ReadLength(); left > 0; left--)
         {

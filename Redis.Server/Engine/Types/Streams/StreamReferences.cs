@@ -60,7 +60,8 @@ internal static class StreamDeletion
         return true;
     }
 
-    private static void RemovePendingReferences(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamId id)
+    private static void RemovePendingReferences(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream,
+        StreamId id)
     {
         foreach (StreamGroup group in stream.Groups)
         {

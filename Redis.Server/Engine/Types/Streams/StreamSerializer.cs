@@ -124,8 +124,11 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     {
         for (StreamCursor at = stream.Range(from, StreamId.Max); at.MoveNext();)
         {
-            while (added < placeholders.Length && placeholders[added] < at.Id && output.Length < ValueCommands.PieceBytes)
+            while (added < placeholders.Length && placeholders[added] < at.Id
+                && output.Length < ValueCommands.PieceBytes)
+            {
                 WriteEmpty(key, placeholders[added++], output);
+            }
 
             if (output.Length >= ValueCommands.PieceBytes)
             {

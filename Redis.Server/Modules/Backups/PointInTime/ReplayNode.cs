@@ -90,7 +90,10 @@ internal sealed class ReplayNode : IDisposable
         AppendRequest request = new(last.Term, LeaderId, _sent, last.Index, Round: 0, _batch.ToArray());
         _node.Consensus.Step(server => server.Receive(LeaderId, request));
         if (_node.Failure is not null || _node.Consensus.Read(static (_, log) => log.Last, default) != last.Id)
-            throw new IOException($"the replay has failed before entry {last.Index}: {_node.Failure?.Message}", _node.Failure);
+        {
+            throw new IOException(
+                $"the replay has failed before entry {last.Index}: {_node.Failure?.Message}", _node.Failure);
+        }
 
         (_sent, _batchBytes) = (last.Id, 0);
         _batch.Clear();

@@ -65,7 +65,8 @@ internal sealed class MemberReportCache(
         {
             if (report is not null)
             {
-                double halfway = Platform.UnixMilliseconds + services.Options.Raft.Failures.ClockOffset - ((now - started) / 2.0);
+                double halfway =
+                    Platform.UnixMilliseconds + services.Options.Raft.Failures.ClockOffset - ((now - started) / 2.0);
                 _latest[member.Id] = (report, now, (report.Time - halfway) / 1000);
             }
 

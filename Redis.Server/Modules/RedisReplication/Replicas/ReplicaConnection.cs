@@ -127,7 +127,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             await SendFileAsync(transport, WithoutKeys(start.Extras), cancellation).ConfigureAwait(false);
         }
         else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await WaitAsync(
-            Task.Run(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation), transport, cancellation).ConfigureAwait(false))
+            Task.Run(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation),
+            transport, cancellation).ConfigureAwait(false))
         {
             await SendWithFieldTimesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
         }
@@ -209,7 +210,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     {
         string marker = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(20));
         await SendAsync(transport, $"$EOF:{marker}\r\n").ConfigureAwait(false);
-        await Task.Run(() => FieldExpiryRdbConverter.Send(snapshot, BlockingSend(transport), cancellation), cancellation)
+        await Task.Run(
+            () => FieldExpiryRdbConverter.Send(snapshot, BlockingSend(transport), cancellation), cancellation)
             .ConfigureAwait(false);
         await SendAsync(transport, marker).ConfigureAwait(false);
     }

@@ -103,7 +103,8 @@ internal sealed class SourceConnector : IDisposable
         {
             // Apply all earlier entries first, including those of previous leaders: they determine the offset to resume
             // at.
-            if (!await AppliedAsync().ConfigureAwait(false) || _context.SourceState.Source is not { StopReason: "" } source
+            if (!await AppliedAsync().ConfigureAwait(false)
+                || _context.SourceState.Source is not { StopReason: "" } source
                 || source.Number != number)
             {
                 return "this node is not the leader";

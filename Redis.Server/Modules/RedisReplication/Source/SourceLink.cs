@@ -99,7 +99,8 @@ internal sealed class SourceLink : IDisposable
                 await CopyAsync(replicationId, offset).ConfigureAwait(false);
                 break;
             case ["+CONTINUE", var replicationId] when replicationId != _source.ReplicationId:
-                await _proposer.AddAsync(SourceStep.ReplicationIdChanged, offset, Encoding.ASCII.GetBytes(replicationId))
+                await _proposer.AddAsync(
+                    SourceStep.ReplicationIdChanged, offset, Encoding.ASCII.GetBytes(replicationId))
                     .ConfigureAwait(false);
                 break;
             case ["+CONTINUE", ..]:

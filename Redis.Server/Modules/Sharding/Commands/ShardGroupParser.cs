@@ -24,7 +24,8 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         error = words.Count - position < 3 ? ShardGroupCommand.WrongArity
             : (id = words[position]).Length != ShardGroup.IdLength
                 ? $"ERR shard group id must be 32 characters ({Name(position)})"
-            : !ConfigTokenizer.IsSingleWord(id) ? $"ERR shard group id must have no spaces or control characters ({Name(position)})"
+            : !ConfigTokenizer.IsSingleWord(id)
+                ? $"ERR shard group id must have no spaces or control characters ({Name(position)})"
             : !IsCount(words[position + 1], out ranges) ? $"ERR failed to parse number of slots ({Name(position + 1)})"
             : !IsCount(words[position + 2], out nodes) ? $"ERR failed to parse number of nodes ({Name(position + 2)})"
             : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3

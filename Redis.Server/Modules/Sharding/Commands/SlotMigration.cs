@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// RAFT.SHARDGROUP MIGRATE slots: finds some keys of migrating slots and moves them, like RAFT.SCAN followed by MIGRATE.
-/// Replies with their number. Once no key is left, it sends the slots' RAFT.ONCE replies and returns 0.
+/// RAFT.SHARDGROUP MIGRATE slots: finds some keys of migrating slots and moves them, like RAFT.SCAN followed by
+/// MIGRATE. Replies with their number. Once no key is left, it sends the slots' RAFT.ONCE replies and returns 0.
 /// </summary>
 internal static class SlotMigration
 {

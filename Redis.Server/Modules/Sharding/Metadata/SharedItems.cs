@@ -35,7 +35,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 
     private IEnumerable<string> AllKeys => context.Users.Names.Select(name => KeyOf(CommonKind.User, name))
         .Concat(Scripts.Libraries.All.Select(library => KeyOf(CommonKind.Library, library.Name)))
-        .Concat(Scripts.Cache.PinnedDigests.Order(StringComparer.Ordinal).Select(name => KeyOf(CommonKind.Script, name)))
+        .Concat(Scripts.Cache.PinnedDigests.Order(StringComparer.Ordinal)
+            .Select(name => KeyOf(CommonKind.Script, name)))
         .Union(_changes.Keys);
 
     public void Changed(CommonKind kind, string name)

@@ -14,7 +14,8 @@ internal sealed class TokenMigration(ClientServices services)
         using ImportLink link = new(services.Host.NodeClient, login: null, services.Options.Raft.ConnectionTimeout);
         using MemoryStream batch = new();
         Queue<ReadOnlyMemory<byte>> blocks =
-            await services.Host.ApplyLoop.RunAsync(() => services.Databases.StoredReplies.Blocks()).ConfigureAwait(false);
+            await services.Host.ApplyLoop.RunAsync(() => services.Databases.StoredReplies.Blocks())
+                .ConfigureAwait(false);
         while (blocks.TryDequeue(out ReadOnlyMemory<byte> block))
         {
             Collect(block.Span, slots, batch);

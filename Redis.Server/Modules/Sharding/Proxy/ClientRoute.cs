@@ -29,8 +29,11 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
-        if (!isIdle && client.Requests.Routing.Redirect is { } redirect && redirect.Number > client.Requests.LastAnswered)
+        if (!isIdle && client.Requests.Routing.Redirect is { } redirect
+            && redirect.Number > client.Requests.LastAnswered)
+        {
             return false;
+        }
 
         if (shards.Table is not { } table)
         {
