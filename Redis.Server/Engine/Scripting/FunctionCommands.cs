@@ -82,7 +82,7 @@ internal static class FunctionCommands
     }
 
     /// <summary>
-    /// Returns the library with this code if another shard group has already propagated it here (<c>CommonItems</c>).
+    /// Returns the library with this code if another shard group has already propagated it here (<c>SharedItems</c>).
     /// Cluster clients load a library into every group, and that load must not fail with "already exists".
     /// </summary>
     private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code) =>
