@@ -9,16 +9,16 @@ internal enum RoleQuery
     Routing,
 
     /// <summary>
-    /// ROLE and the full INFO: Sentinel clients verify with them the master or replica that they were sent to, and
-    /// monitoring counts masters.
+    /// ROLE and the full INFO. Sentinel clients use them to verify the master or replica that they were sent to, and
+    /// monitoring tools use them to count masters.
     /// </summary>
     Topology,
 }
 
 /// <summary>
-/// The Redis role that this node reports. A follower serves writes, but libraries send none to a replica, so it reports
-/// itself as a master to them. Clients that know the other nodes get the Raft role, which matches what SENTINEL and
-/// CLUSTER told them.
+/// The Redis role that this node reports. A follower serves writes, but libraries send none to a replica, so a follower
+/// reports itself as a master to them. Clients that have learned the topology from SENTINEL or CLUSTER get the Raft
+/// role instead, so that the answers agree.
 /// </summary>
 internal sealed class ReportedRole(ClientServices services)
 {
@@ -29,11 +29,12 @@ internal sealed class ReportedRole(ClientServices services)
 
     private long _leaderKnownAt = Never;
     private (bool Serves, FollowerRole Option) _announced;
-    private volatile bool _hasReportedOutage; // which may be over before the timer has seen it
+    private volatile bool _hasReportedOutage; // the outage may end before OnTick sees it
 
     /// <summary>
-    /// Whether this node serves writes whoever leads. That includes an election, during which requests wait. A node
-    /// that loads its data or is cut off does not, so that clients with several addresses choose another one.
+    /// Whether this node accepts writes even as a follower, by forwarding them. This stays true during an election,
+    /// because requests wait for the new leader. It is false while the node loads its data or is cut off, so that
+    /// clients with several addresses choose another node.
     /// </summary>
     private bool ServesWrites =>
         services.Options.Raft.FollowerProxy && services.Host.Admission.State == NodeState.Up
@@ -45,7 +46,10 @@ internal sealed class ReportedRole(ClientServices services)
     public bool IsFollower(ClientSession session, RoleQuery query) =>
         services.Host.IsFollower && (services.Context.IsReplica || !IsMaster(session, query));
 
-    /// <summary>The same, and the client is disconnected when the answer becomes wrong. Apply thread only.</summary>
+    /// <summary>
+    /// Like <see cref="IsFollower"/>, but also records the answer in the session, so that the client is disconnected
+    /// when the answer becomes wrong. Apply thread only.
+    /// </summary>
     public bool Report(ClientSession session, RoleQuery query)
     {
         bool isMaster = IsMaster(session, query);
@@ -57,8 +61,9 @@ internal sealed class ReportedRole(ClientServices services)
     }
 
     /// <summary>
-    /// Whether CLUSTER NODES, SLOTS and SHARDS are refused, as by a standalone Redis. StackExchange.Redis sends them to
-    /// every server, and would connect to the leader instead of the address it was given, or apply the rules of slots.
+    /// Whether CLUSTER NODES, SLOTS and SHARDS are refused, as by a standalone Redis. StackExchange.Redis sends these
+    /// commands to every server. Given an answer, it would connect to the leader instead of its configured address, or
+    /// refuse commands whose keys are in different slots.
     /// </summary>
     public bool HidesTopology(ClientSession session) => session.IsStackExchange
         && services.Options.Raft is { FollowerProxy: true, FollowerRole: not FollowerRole.Replica }
@@ -79,8 +84,9 @@ internal sealed class ReportedRole(ClientServices services)
     }
 
     /// <summary>
-    /// A client relies on the reported role until it reconnects, so its connection ends when the role changes, as under
-    /// a Sentinel. A client that takes this node for the master stays while writes are served. Apply thread only.
+    /// A client relies on the reported role until it reconnects, so this closes the connections whose reported role has
+    /// changed, as Sentinel does after a failover. A client that takes this node for the master stays connected while
+    /// the node serves writes. Apply thread only.
     /// </summary>
     public void DisconnectMisinformed()
     {
@@ -97,7 +103,7 @@ internal sealed class ReportedRole(ClientServices services)
             notifies |= client.Session.IsStackExchange && client.Local.ReceivesPushes;
         }
 
-        // A subscribed connection is never idle.
+        // CloseWhenIdle never closes a subscribed connection, so ask StackExchange.Redis to query the roles again.
         if (notifies)
             services.Channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
     }

@@ -10,7 +10,7 @@ internal static class BootstrapCommand
     [
         new LocalCommand("raft.bootstrap", 1, Flags, AclCategories.None, (client, _, reply) =>
         {
-            // Release 0.2.0 accepts exactly four items, so the name is sent only if there is one.
+            // Release 0.2.0 accepts exactly four items, so the cluster name is sent only if it is set.
             (string instance, string phase, string id, string? seeds, string name) =
                 client.Services.Membership.BootstrapState;
             string[] words = name.Length == 0 ? [instance, phase, id, seeds!] : [instance, phase, id, seeds!, name];

@@ -136,17 +136,18 @@ internal static class ClusterCommands
             return false;
         }
 
-        // Each slice is posted from the thread pool, so that a network thread never runs them all inline.
+        // Post may run its action inline. Posting each slice from the thread pool keeps a network thread from running
+        // all slices in a row.
         static void Extend(ClientConnection client, Action<RespWriter> answer) => ThreadPool.UnsafeQueueUserWorkItem(_ =>
         {
-            IApplyLoop application = client.Services.Host.ApplyLoop;
-            application.Post(() =>
+            IApplyLoop applyLoop = client.Services.Host.ApplyLoop;
+            applyLoop.Post(() =>
             {
                 client.Services.SlotIndexer.Step();
                 if (client.Services.SlotIndexer.IsIndexing)
                     Extend(client, answer);
                 else
-                    application.Complete(client.Requests, answer);
+                    applyLoop.Complete(client.Requests, answer);
             });
         }, null);
     }

@@ -4,7 +4,9 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>RAFT.COMPARE, and how the comparisons of the members' data are reported.</summary>
+/// <summary>
+/// RAFT.COMPARE, which compares digests of the members' data, and the INFO fields that report the latest result.
+/// </summary>
 internal static class CompareCommand
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
@@ -13,7 +15,9 @@ internal static class CompareCommand
     public static IReadOnlyList<Command> Rows { get; } =
         [new LocalCommand("raft.compare", 1, Flags, AclCategories.None, Compare)];
 
-    /// <summary>What an operator should know about differing data; null if there is nothing. Any thread.</summary>
+    /// <summary>
+    /// A warning for the operator if members' data differs or has differed; otherwise null. Thread-safe.
+    /// </summary>
     public static string? Warning(StateDigests digests) =>
         digests.IsDiverged ? "its data differs from the majority's, and it serves nothing until it has reloaded it"
         : digests.Latest is { Outcome: ComparisonOutcome.NoMajority } split

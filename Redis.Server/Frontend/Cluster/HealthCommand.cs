@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// RAFT.HEALTH: readiness, for probes and load balancers. It is answered even during a slow command or beyond
-/// maxclients. It needs no password, so it reveals nothing else.
+/// maxclients. It needs no password, so it reveals only role and readiness.
 /// </summary>
 internal static class HealthCommand
 {
@@ -24,7 +24,8 @@ internal static class HealthCommand
     ];
 
     /// <summary>
-    /// The role (leader, follower, none), then "ready", or "unready" or "starting" with the obstacle.
+    /// Formats the role (leader, follower or none), followed by "ready", or by "unready" or "starting" and the reason
+    /// why the node is not ready.
     /// </summary>
     public static string Describe(NodeReadiness readiness)
     {

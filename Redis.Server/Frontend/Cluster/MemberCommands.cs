@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// RAFT.NODE: parses requests to add, move and remove members, which <see cref="ClusterMembership"/> carries out. Nodes
-/// send it too, to join and to announce a new address.
+/// also send this command, to join and to announce a new address.
 /// </summary>
 internal static class MemberCommands
 {
@@ -121,7 +121,9 @@ internal static class MemberCommands
                 client, new(MembershipChange.SetRole, id) { Role = isLearner ? MemberRole.Learner : MemberRole.Voter });
     }
 
-    /// <summary>REPLACE voter learner [voter learner …]: the learners succeed the voters, all in one step.</summary>
+    /// <summary>
+    /// REPLACE voter learner [voter learner …]: each learner replaces its voter, all in one joint-consensus change.
+    /// </summary>
     private static bool Replace(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!RequireVersion(client, GroupVersion.JointConsensus, reply))

@@ -1,7 +1,7 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// RAFT.NODESHUTDOWN id: the leader's notice that this node was removed. It verifies that, then stops.
+/// RAFT.NODESHUTDOWN id: the leader's notice that this node was removed. The node verifies the removal, and then stops.
 /// </summary>
 internal static class NodeShutdownCommand
 {

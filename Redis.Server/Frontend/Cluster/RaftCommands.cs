@@ -129,7 +129,7 @@ internal static class RaftCommands
     }
 
     /// <summary>
-    /// Tries to join for as long as the client stays connected. If it disconnects, the node accepts INIT again.
+    /// Tries to join for as long as the client stays connected. If the client disconnects, the node accepts INIT again.
     /// </summary>
     private static async Task JoinAsync(ClientConnection client, List<string> addresses)
     {
@@ -154,7 +154,10 @@ internal static class RaftCommands
         });
     }
 
-    /// <summary>A node that lost its disk has forgotten its votes, so it must not get its id back.</summary>
+    /// <summary>
+    /// Advice for a join that failed because the node id was used before. A node that lost its disk has forgotten its
+    /// votes, so it must not get its id back.
+    /// </summary>
     private static string AdviceFor(string failure) => failure.Contains("already been used", StringComparison.Ordinal)
         ? ". A node that was removed or lost its data joins under a new id: CONFIG SET raft.id 0 and JOIN again for "
             + "the next free one; then RAFT.NODE REMOVE the old id"

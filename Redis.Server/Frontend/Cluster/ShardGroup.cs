@@ -75,7 +75,7 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
 
     /// <summary>
     /// The version of the node list: a counter (in release 0.2.0 a timestamp) and the index of the entry that recorded
-    /// it. None for a list that an operator has given.
+    /// it. It is the default value if an operator supplied the list.
     /// </summary>
     public EntryId Version { get; init; }
 
@@ -108,7 +108,9 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
             : null;
     }
 
-    /// <summary>Whether it has slots other than those that it imports.</summary>
+    /// <summary>
+    /// Whether the group has a stable or migrating slot. Slots that it is still importing do not count.
+    /// </summary>
     public bool ServesSlots => Ranges.Any(range => range.Role != SlotRole.Importing);
 
     public SlotRange RangeOf(int slot, SlotRole role) =>

@@ -7,10 +7,10 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal readonly record struct NodeView(string Id, string Address, bool Leads)
 {
-    /// <summary>Whether this node has no connection to it.</summary>
+    /// <summary>Whether the local node has no connection to the node shown.</summary>
     public bool IsDisconnected { get; init; }
 
-    /// <summary>Whether it has been unreachable for a while, although the group has a leader.</summary>
+    /// <summary>Whether the node shown has been unreachable for a while, although the group has a leader.</summary>
     public bool HasFailed { get; init; }
 }
 

@@ -3,7 +3,7 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Builds the index of keys by slot in short steps. The index costs memory for every key, so a group that is alone
+/// Builds the index of keys by slot in short steps. The index costs memory for every key, so an unsharded cluster
 /// builds it only on demand, and drops it after a minute without use.
 /// </summary>
 internal sealed class SlotIndexer(ClientServices services)
@@ -14,12 +14,12 @@ internal sealed class SlotIndexer(ClientServices services)
 
     private long _usedAt;
 
-    /// <summary>Whether an index exists and is incomplete. Any thread.</summary>
+    /// <summary>Whether an index exists and is incomplete. Thread-safe.</summary>
     public bool IsIndexing => Keyspace.Slots is { IsComplete: false };
 
     private Keyspace Keyspace => services.Databases[0];
 
-    /// <summary>Returns the index, which may be incomplete. Apply thread.</summary>
+    /// <summary>Returns the index, which may be incomplete. Apply thread only.</summary>
     public SlotIndex Use()
     {
         Volatile.Write(ref _usedAt, Platform.TickCount);
@@ -27,9 +27,12 @@ internal sealed class SlotIndexer(ClientServices services)
         return Keyspace.Slots!;
     }
 
-    /// <summary>Indexes more keys. Apply thread.</summary>
+    /// <summary>Indexes more keys. Apply thread only.</summary>
     public void Step() => Keyspace.Slots?.Step(KeysPerStep);
 
+    /// <summary>
+    /// Called periodically. Drops an idle index if the cluster is unsharded; otherwise continues to build the index.
+    /// </summary>
     public void Tick()
     {
         if (Keyspace.Slots is null)

@@ -52,7 +52,8 @@ internal sealed class SlotPlan
                         SlotRole.Importing => importing,
                         _ => migrating
                     };
-                    // If two groups import the slot, a revert was interrupted. The first one counts as the source.
+                    // Two groups import the same slot only if the reversal of a migration was interrupted. Treat the
+                    // first of them as the source.
                     migrating[slot] = range.Role == SlotRole.Importing && importing[slot] != Nobody
                         ? importing[slot] : migrating[slot];
                     owners[slot] = group;
@@ -171,7 +172,8 @@ internal sealed class SlotPlan
     }
 
     /// <summary>
-    /// A group without slots first gets a single one: some clients cannot follow ASK to a node that has no slots.
+    /// Splits slot moves into batches by source and target. The first batch for a target without slots has a single
+    /// slot, because some clients cannot follow ASK to a node that has no slots.
     /// </summary>
     private IReadOnlyList<SlotBatch> Batches(IEnumerable<(int Slot, int From, int To)> moves, bool haveBegun = false) =>
     [

@@ -8,6 +8,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class AclCommands
 {
+    // The flags of the subcommands that are not administrative.
     private const CommandFlags Anyone = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
     private const CommandFlags Admin = Anyone | CommandFlags.Admin;
     private const int MaxPasswordBits = 4096;

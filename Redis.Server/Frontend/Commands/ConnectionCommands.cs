@@ -95,6 +95,10 @@ internal static class ConnectionCommands
         }
     }
 
+    /// <summary>
+    /// Applies SELECT on arrival, so that the requests pipelined after it use the new database. Returns an error reply,
+    /// or null.
+    /// </summary>
     private static byte[]? SelectAhead(ClientConnection client, CommandArgs args)
     {
         if (!Numbers.TryParseInteger(args[1], out long number) || !IsDatabase(client, number)
@@ -110,7 +114,10 @@ internal static class ConnectionCommands
         return null;
     }
 
-    /// <summary>Whether a database exists. An upstream Redis may have filled more than the configured number.</summary>
+    /// <summary>
+    /// Whether a database exists. A database beyond the configured count exists if it holds keys, which replication
+    /// from an upstream Redis can cause.
+    /// </summary>
     private static bool IsDatabase(ClientConnection client, long number) => number >= 0
         && (number < client.Services.Options.Data.Databases || client.Services.Databases.HasKeysIn(number));
 

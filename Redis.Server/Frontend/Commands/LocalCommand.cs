@@ -59,8 +59,8 @@ internal sealed class LocalCommand : Command
     public Func<ClientConnection, string?> Refusal { get; init; } = static _ => null;
 
     /// <summary>
-    /// Whether it leaves user, protocol and options unchanged, so that pipelined requests after it can be checked
-    /// without waiting for it.
+    /// Whether the command leaves the user, the protocol and the options unchanged. If so, the requests pipelined after
+    /// it can be checked without waiting for its reply.
     /// </summary>
     public bool IsTransparent { get; init; }
 
@@ -78,7 +78,7 @@ internal sealed class LocalCommand : Command
 
     public override bool RunsOnReceipt => OnArrival is not null;
 
-    /// <summary>Whether it may change replicated state although it is not flagged as a write.</summary>
+    /// <summary>Whether the command may change replicated state although it is not flagged as a write.</summary>
     public bool MayChangeCluster { get; init; }
 
     /// <summary>Whether the argument at an index may be a password, which logs must redact.</summary>

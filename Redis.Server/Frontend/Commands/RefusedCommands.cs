@@ -19,7 +19,7 @@ internal static class RefusedCommands
         ]),
     ];
 
-    /// <summary>Whether a command is one of these.</summary>
+    /// <summary>Whether the command, or its container command, is in <see cref="Rows"/>.</summary>
     public static bool Includes(Command command) =>
         Rows.Contains(command) || (command.Container is { } container && Rows.Contains(container));
 

@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// SAVE, BGSAVE and related commands. Every write is already durable in the log, so they take a Raft snapshot of this
-/// node, which is an RDB file and lets the log be compacted.
+/// SAVE, BGSAVE and related commands. Every write is already durable in the log, so these commands only take a Raft
+/// snapshot on this node. The snapshot is an RDB file, and allows the log to be compacted.
 /// </summary>
 internal static class SaveCommands
 {

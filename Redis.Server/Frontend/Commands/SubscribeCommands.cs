@@ -19,7 +19,9 @@ internal static class SubscribeCommands
         UnsubscribeRow("sunsubscribe", SubscriptionKind.ShardChannel, Keys.Range(1, -1, KeyFlags.NotKey)),
     ];
 
-    /// <summary>The reply is deferred until the node has caught up and the subscription is active.</summary>
+    /// <summary>
+    /// Creates a subscribe command. Its reply is deferred until the node has caught up and the subscription is active.
+    /// </summary>
     private static LocalCommand SubscribeRow(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
             (client, args, reply) => Begin(client, args, reply, kind), keys)
@@ -71,8 +73,8 @@ internal static class SubscribeCommands
     }
 
     /// <summary>
-    /// Checks permissions again: they may have changed while the node caught up, and messages are not checked
-    /// individually.
+    /// Checks the permissions again just before subscribing, and returns an error or null. They may have changed while
+    /// the node caught up, and messages are not checked individually.
     /// </summary>
     private static string? LateRefusal(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {

@@ -26,8 +26,8 @@ internal static class WaitCommands
     ];
 
     /// <summary>
-    /// CLIENT UNBLOCK: ends a client's WAIT, even one still queued after its writes. Returns false if there is none.
-    /// Apply thread only.
+    /// CLIENT UNBLOCK: ends a client's WAIT, even if the WAIT has not started because earlier writes are pending.
+    /// Returns false if the client has no WAIT. Apply thread only.
     /// </summary>
     public static bool End(RequestStream client, UnblockReason reason)
     {

@@ -60,7 +60,7 @@ internal static class CommandLine
     }
 
     /// <summary>
-    /// Whether an argument names an option whose value is the next argument, whatever that looks like.
+    /// Whether an argument names an option whose value is the next argument, even if that argument starts with "--".
     /// </summary>
     public static bool TakesNextArgument(string argument) =>
         IsName(argument) && argument != "--save" && ConfigTokenizer.Split(argument[2..]) is [_];

@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>How the process ends; scripts and supervisors rely on the numbers, docs/operations.md lists them.</summary>
+/// <summary>
+/// The exit codes of the process. Scripts and supervisors rely on the numbers, which docs/operations.md lists.
+/// </summary>
 internal static class ExitCode
 {
     public const int Success = 0;
@@ -11,7 +13,9 @@ internal static class ExitCode
     /// <summary>Another process uses the data directory.</summary>
     public const int DirectoryLocked = 2;
 
-    /// <summary>The data is damaged, belongs to another node, or holds what this server does not have.</summary>
+    /// <summary>
+    /// The data is damaged, belongs to another node, or uses a feature that this server does not support.
+    /// </summary>
     public const int DataDamaged = 3;
 
     /// <summary>The data directory cannot be read or written.</summary>
@@ -20,10 +24,10 @@ internal static class ExitCode
     /// <summary>A port cannot be listened on.</summary>
     public const int CannotListen = 5;
 
-    /// <summary>An operator's command has failed.</summary>
+    /// <summary>A subcommand of the executable has failed.</summary>
     public const int CommandFailed = 6;
 
-    /// <summary>The node has no memory left for what the others apply.</summary>
+    /// <summary>The node ran out of memory while applying committed entries.</summary>
     public const int OutOfMemory = 7;
 
     /// <summary>A bug in the server.</summary>

@@ -16,8 +16,8 @@ internal static partial class FileOwner
     private const int GroupOffset = 24;
 
     /// <summary>
-    /// Gives a file the owner and group of another file. If the process may not change the owner, it still tries to set
-    /// the group, which succeeds if it is a member of that group.
+    /// Gives a file the owner and group of another file. If the process may not change the owner, this still tries to
+    /// set the group, which succeeds if the process belongs to that group.
     /// </summary>
     public static void Copy(string from, string to)
     {

@@ -54,7 +54,8 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
         return null;
     }
 
-    // When A is set, Redis omits n, o and c from CONFIG GET. FileLines keeps them, so that a rewrite loses nothing.
+    // When the class A is set, Redis omits the classes n, o and c from CONFIG GET. FileLines keeps them, so that a
+    // rewrite loses nothing.
     protected override string Format(KeyspaceEventClasses value) => LettersOf(value,
         KeyspaceEventClasses.New | KeyspaceEventClasses.Overwritten | KeyspaceEventClasses.TypeChanged);
 

@@ -34,7 +34,10 @@ internal sealed class OptionTable
         return this;
     }
 
-    /// <summary>As <see cref="BeginSection"/>, but the rows are listed before an existing one. For modules.</summary>
+    /// <summary>
+    /// As <see cref="BeginSection"/>, but the new options are listed before the existing option
+    /// <paramref name="name"/>. Modules use this.
+    /// </summary>
     public OptionTable BeginBefore(string name, OptionSection section)
     {
         (_section, _position) = (section, _options.IndexOf(_byName[name]));

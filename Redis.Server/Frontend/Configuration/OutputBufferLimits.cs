@@ -21,8 +21,8 @@ internal sealed record OutputBufferLimits(OutputBufferLimit Normal, OutputBuffer
 }
 
 /// <summary>
-/// The client-output-buffer-limit option: groups of class, hard limit, soft limit and seconds. Classes that are not
-/// listed keep their limits.
+/// The client-output-buffer-limit option: one or more groups of four words (client class, hard limit, soft limit, soft
+/// seconds). Classes that are not listed keep their limits.
 /// </summary>
 internal sealed class OutputBufferLimitsOption(string name, OptionFlags flags, string summary)
     : Option<OutputBufferLimits>(name, OutputBufferLimits.RedisDefaults, flags | OptionFlags.MultiWord, summary)

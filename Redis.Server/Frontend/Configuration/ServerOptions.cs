@@ -27,7 +27,7 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The modules that the node runs with.</summary>
     public IReadOnlyList<ServerModule> Modules { get; } = [];
 
-    /// <summary>The option sections of those modules.</summary>
+    /// <summary>The option sections that the <see cref="Modules"/> have added.</summary>
     public AttachedParts<ServerOptions> Parts => field ??= new AttachedParts<ServerOptions>(this);
 
     public RaftSection Raft { get; } = new(table);

@@ -79,7 +79,10 @@ internal sealed class TlsSection(OptionTable table)
 
     public string CipherSuites => _cipherSuites.Value;
 
-    /// <summary>For each module that dials with these certificates, whether it is currently configured to.</summary>
+    /// <summary>
+    /// One callback per module that can open outbound TLS connections with these certificates. It returns whether the
+    /// module is currently configured to do so.
+    /// </summary>
     public List<Func<bool>> ModuleUses { get; } = [];
 
     public bool IsUsedByModule => ModuleUses.Exists(isUsed => isUsed());

@@ -24,8 +24,8 @@ internal readonly record struct BindAddress(string Text)
         {
             IPEndPoint endPoint = new(Resolve(), port);
             address = endPoint.ToString();
-            // ReuseAddress is not set, because in .NET it would let two processes share the port. Bind ignores
-            // connections in TIME_WAIT without it.
+            // ReuseAddress is not set, because in .NET it would let two processes share the port. Even without that
+            // option, connections in TIME_WAIT do not prevent binding.
             socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
             if (endPoint.AddressFamily == AddressFamily.InterNetworkV6)
                 socket.DualMode = false;
@@ -51,7 +51,8 @@ internal readonly record struct BindAddress(string Text)
     }
 
     /// <summary>
-    /// Like redis-server: if the system has no IPv6, IPv6 addresses are skipped, with or without "-".
+    /// Whether the address is skipped after this error. As in redis-server, IPv6 addresses are skipped on a system
+    /// without IPv6, even if they are not optional.
     /// </summary>
     private bool CanSkip(SocketError error) => error switch
     {

@@ -37,16 +37,18 @@ internal sealed class ClientConnection
 
     public ClientSession Session { get; }
 
-    /// <summary>Its unanswered requests.</summary>
+    /// <summary>The client's unanswered requests.</summary>
     public RequestStream Requests { get; }
 
-    /// <summary>Parses, checks and submits its requests.</summary>
+    /// <summary>Parses, checks and submits the client's requests.</summary>
     public RequestPipeline Pipeline { get; }
 
-    /// <summary>Whether no more requests are parsed, because the connection closes or becomes a peer's.</summary>
+    /// <summary>
+    /// Whether no more requests are parsed, because the connection is closing or is becoming a link from another node.
+    /// </summary>
     public bool IsEnding => _closing || _peer is not null;
 
-    /// <summary>Whether the user that it logged in as has been deleted.</summary>
+    /// <summary>Whether the client's ACL user has been deleted.</summary>
     public bool HasLostUser => Session.User.IsDeleted || _hasLostUser;
 
     /// <summary>The side of the connection that the apply thread uses.</summary>
@@ -58,13 +60,13 @@ internal sealed class ClientConnection
     public bool Has(CommandAccess access) => access == CommandAccess.Yes
         || (access == CommandAccess.Local && ProtectedMode.IsLocal(_socket.Transport.Remote));
 
-    /// <summary>What TLS proves about the other side.</summary>
+    /// <summary>Whether the connection uses TLS, and whether the client presented a certificate.</summary>
     public (bool IsEncrypted, bool ShowedCertificate) TlsState =>
         (_socket.Transport.IsEncrypted, _socket.Transport.HasPeerCertificate);
 
     /// <summary>
-    /// The database of the next request to be staged. Network thread; <see cref="RequestStream.Database"/> follows when
-    /// the requests before it have run.
+    /// The database of the next request to be staged. Network thread only. <see cref="RequestStream.Database"/> takes
+    /// the same value later, once the earlier requests have run.
     /// </summary>
     public int NextDatabase { get; set; }
 
@@ -74,23 +76,26 @@ internal sealed class ClientConnection
     /// <summary>Commands queued by MULTI.</summary>
     public TransactionQueue Transaction { get; }
 
-    /// <summary>The commands that it can call.</summary>
+    /// <summary>The commands that the client can call.</summary>
     public CommandTable Commands => Session.ModulePort?.Commands ?? _services.Commands;
 
     /// <summary>Set by ASKING: another group has redirected the client's next request here.</summary>
     public bool IsAsking { get; set; }
 
     /// <summary>
-    /// Whether it has a lower-case type of CLIENT LIST TYPE and CLIENT KILL TYPE. Monitors count as normal.
+    /// Whether the client is of the given type, as in CLIENT LIST TYPE and CLIENT KILL TYPE. The type must be in lower
+    /// case. Monitors count as normal.
     /// </summary>
     public bool IsOfType(string type) =>
         (type == "slave" ? "replica" : type)
             == (IsReplica ? "replica" : Local.Subscriptions.Total > 0 ? "pubsub" : "normal");
 
-    /// <summary>Whether its next request waits for the end of CLIENT PAUSE, or for a leader. Any thread.</summary>
+    /// <summary>
+    /// Whether the client's next request waits for the end of CLIENT PAUSE, or for a leader. Thread-safe.
+    /// </summary>
     public bool IsPaused => Pipeline.IsPaused;
 
-    /// <summary>Whether it may be disconnected for being idle (timeout).</summary>
+    /// <summary>Whether the timeout option may disconnect the client for being idle.</summary>
     public bool MayTimeOut =>
         (Requests.InFlight == 0 || Requests.IsBackedUp) && !Local.ReceivesPushes && !IsPaused && _peer is null
             && _replica is null;
@@ -112,12 +117,14 @@ internal sealed class ClientConnection
     public (int Used, int Free) QueryBuffer =>
         (_socket.Length + Local.RequestBytes, Math.Max(0, _socket.Capacity - _socket.Length - Local.RequestBytes));
 
-    /// <summary>Memory that it uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
+    /// <summary>The memory that the client uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
     public long MemoryBytes => BaseBytes + _socket.Capacity + Output.Capacity + Transaction.Bytes +
         Local.ArgumentBytes + Local.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
 
     /// <summary>Serves the client until either side ends the connection.</summary>
-    /// <param name="isOverLimit">Whether maxclients was reached, so that it may stay only if it is a node.</param>
+    /// <param name="isOverLimit">
+    /// Whether the connection exceeds maxclients. If so, it is closed unless it turns out to come from another node.
+    /// </param>
     public async Task RunAsync(bool isOverLimit)
     {
         _isOverLimit = isOverLimit;
@@ -148,8 +155,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Closes the connection after its last replies. Until they are sent it counts for maxclients and its output limit
-    /// applies. It leaves the client list before the client can see the end of the stream.
+    /// Closes the connection after its last replies. Until they are sent, the client counts toward maxclients and its
+    /// output limit applies. The client is removed from CLIENT LIST before it can see the end of the stream.
     /// </summary>
     private async ValueTask CloseAsync()
     {
@@ -161,7 +168,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Whether it has no unanswered request and gets no push messages, so that a reply can bypass the apply loop.
+    /// Whether the client has no unanswered request and gets no push messages, so that a reply can bypass the apply
+    /// loop.
     /// </summary>
     public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !Local.ReceivesPushes
         && !Transaction.IsOpen && Requests.Tracking is null;
@@ -196,7 +204,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Answers all earlier requests, then sends this and ends the connection (QUIT, protocol errors).
+    /// Answers all earlier requests, then sends <paramref name="reply"/> and ends the connection (QUIT, protocol
+    /// errors).
     /// </summary>
     public void StageClose(ReadOnlyMemory<byte> reply)
     {
@@ -214,7 +223,7 @@ internal sealed class ClientConnection
     /// <summary>Ends the connection after the reply to the command that runs now.</summary>
     public void CloseAfterReply() => _closing = true;
 
-    /// <summary>Whether it is a Redis replica that has sent SYNC or PSYNC. Any thread.</summary>
+    /// <summary>Whether the client is a Redis replica that has sent SYNC or PSYNC. Thread-safe.</summary>
     public bool IsReplica => _replica is not null;
 
     /// <summary>Turns the connection into a link from another node.</summary>
@@ -223,7 +232,7 @@ internal sealed class ClientConnection
     /// <summary>Turns the connection into a replication stream, after SYNC or PSYNC.</summary>
     public void BecomeReplica(ReplicaHandler handler) => _replica = handler;
 
-    /// <summary>Logs that the connection is closed for lack of memory. Any thread.</summary>
+    /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
     public void LogOutOfMemory(string something) => _services.Logger.LogWarning(
         "Client {Id} at {Address} closed: this node has no memory left for its {Something}. INFO memory shows what it may use as total_system_memory",
         Session.Id, Session.Address, something);
@@ -238,7 +247,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// The client has closed its sending side. It may still read its replies, but its blocked command stops waiting.
+    /// Called when the client has closed its sending side. The client may still read its replies, but its blocked
+    /// command stops waiting.
     /// </summary>
     public void OnInputEnded()
     {
@@ -275,7 +285,7 @@ internal sealed class ClientConnection
             else if (Pipeline.MustWait)
             {
                 await Pipeline.WaitAsync().ConfigureAwait(false);
-                needsInput = false; // a complete request may have arrived meanwhile, and nothing may follow it
+                needsInput = false; // the wait may have buffered a request; parse it before reading again
             }
 
             if (_closing)
@@ -297,8 +307,8 @@ internal sealed class ClientConnection
             if (Output.QueuedBytes > Responder.MaxUnsentBytes)
                 await Output.WaitUntilEmptyAsync().ConfigureAwait(false);
 
-            if (_services.Host.WaitForCapacityAsync() is { IsCompleted: false } room)
-                await room.ConfigureAwait(false);
+            if (_services.Host.WaitForCapacityAsync() is { IsCompleted: false } capacity)
+                await capacity.ConfigureAwait(false);
 
             if (needsInput
                 && (Requests.HasInputEnded

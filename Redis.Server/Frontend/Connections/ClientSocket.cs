@@ -8,7 +8,8 @@ internal sealed class ClientSocket
 {
     private const int MaxReadAhead = 1024 * 1024;
 
-    // A blocked client's disconnect must be detected, and it arrives after everything that the client has pipelined.
+    // This limit is higher because a blocked client's disconnect is seen only after all its pipelined requests are
+    // read.
     private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
 
     private readonly TransportReader _input;
@@ -18,7 +19,7 @@ internal sealed class ClientSocket
     private bool _hasInputEnded;
 
     /// <param name="transport">The connection.</param>
-    /// <param name="session">Gets the time of the latest input.</param>
+    /// <param name="session">The session whose last-activity time is updated on each read.</param>
     /// <param name="onOutOfMemory">Called if a reply cannot be queued. The connection then ends.</param>
     public ClientSocket(Transport transport, ClientSession session, Action onOutOfMemory)
     {
@@ -105,7 +106,7 @@ internal sealed class ClientSocket
     }
 
     /// <summary>
-    /// Discards the queued replies and ends the input, upon which the connection closes. Thread-safe.
+    /// Discards the queued replies and shuts the socket down, which makes the connection's loop close it. Thread-safe.
     /// </summary>
     public void Abort()
     {

@@ -65,7 +65,8 @@ internal sealed class Listener : IDisposable
 
     /// <summary>
     /// Applies a change of port, tls-port or bind, and returns an error or null. Old sockets are closed first, because
-    /// a wildcard address conflicts with a specific one. A failure restores them. Clients stay connected.
+    /// a wildcard address conflicts with a specific one. If binding fails, the old addresses are bound again. Clients
+    /// stay connected.
     /// </summary>
     private string? Rebind(IReadOnlyList<Option> changed)
     {
@@ -105,8 +106,8 @@ internal sealed class Listener : IDisposable
     }
 
     /// <summary>
-    /// Returns an error if the peers could no longer reach this node. With raft.addr its address is fixed; without, it
-    /// may move to any address that it can announce.
+    /// Returns an error if the peers could no longer reach this node. If raft.addr is set, the node must keep listening
+    /// on that address. Otherwise the node may move to any address that it can announce to its peers.
     /// </summary>
     private string? CheckReachableByPeers(IReadOnlyList<(string Address, int Port, bool WithTls)> wanted)
     {

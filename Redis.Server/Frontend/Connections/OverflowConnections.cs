@@ -4,8 +4,9 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Inspects the first bytes of connections that arrive beyond maxclients. Peers must still get in, or clients could
-/// cost the cluster its quorum. Health probes must be answered, or an orchestrator would restart a busy node.
+/// Inspects the first bytes of connections that arrive beyond maxclients. Peers must still get in, or too many clients
+/// could lock them out and leave the cluster without a quorum. Health probes must be answered, or an orchestrator would
+/// restart a busy node.
 /// </summary>
 internal sealed class OverflowConnections
 {
@@ -26,7 +27,10 @@ internal sealed class OverflowConnections
     public static bool IsProbe(ReadOnlySpan<byte> first) => Encoding.ASCII.GetString(first)
         .Contains("raft.health", StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>Returns the first bytes of a peer or a probe without consuming them; empty for a client.</summary>
+    /// <summary>
+    /// If the connection comes from a peer or a health probe, returns its first bytes without consuming them. Returns
+    /// an empty buffer for an ordinary client.
+    /// </summary>
     public async Task<ReadOnlyMemory<byte>> PeekPrivilegedAsync(Transport transport)
     {
         try

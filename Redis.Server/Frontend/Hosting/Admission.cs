@@ -21,7 +21,8 @@ internal enum NodeState
 }
 
 /// <summary>
-/// Decides by the node's state and role whether it can serve data, and holds the error replies if not.
+/// Decides from the node's state and role whether the node can serve data, and provides the error replies for when it
+/// cannot.
 /// </summary>
 internal sealed class Admission
 {
@@ -38,7 +39,7 @@ internal sealed class Admission
     private volatile bool _isInstalling;
     private volatile bool _isDiverged;
 
-    /// <summary>The current stage. Any thread.</summary>
+    /// <summary>The current stage. Thread-safe.</summary>
     public NodeState State
     {
         get => _isInstalling || _isDiverged ? NodeState.Loading : (NodeState)_state;
@@ -47,7 +48,7 @@ internal sealed class Admission
 
     /// <summary>
     /// Whether a snapshot from the leader is being loaded. This may overlap with starting or joining, and the node is
-    /// up when both are over. Any thread.
+    /// up only when loading and starting have both finished. Thread-safe.
     /// </summary>
     public bool IsInstalling
     {
@@ -55,14 +56,17 @@ internal sealed class Admission
         set => _isInstalling = value;
     }
 
-    /// <summary>Whether the data differs from the majority's, and has yet to be reloaded. Any thread.</summary>
+    /// <summary>Whether the data differs from the majority's, and has yet to be reloaded. Thread-safe.</summary>
     public bool IsDiverged
     {
         get => _isDiverged;
         set => _isDiverged = value;
     }
 
-    /// <summary>Whether the node is up, apart from a leader's snapshot that it may be loading. Any thread.</summary>
+    /// <summary>
+    /// Whether startup or joining has finished. Unlike <see cref="State"/>, this stays true while the node reloads its
+    /// data. Thread-safe.
+    /// </summary>
     public bool HasStarted => (NodeState)_state == NodeState.Up;
 
     /// <summary>The error reply for a proposal that was not accepted.</summary>

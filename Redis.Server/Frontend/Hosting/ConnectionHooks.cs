@@ -2,10 +2,14 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Takes over a connection that has become a replica's, until it ends.</summary>
+/// <summary>
+/// Serves a connection after SYNC or PSYNC has made it a replication stream. Completes when the connection ends.
+/// </summary>
 internal delegate Task ReplicaHandler(Transport transport);
 
-/// <summary>Where modules take part in the life of client connections. Complete before the node starts.</summary>
+/// <summary>
+/// The hooks through which modules extend client connections. All hooks must be set before the node starts.
+/// </summary>
 internal sealed class ConnectionHooks
 {
     /// <summary>Ports that the node listens on in addition to its own.</summary>
@@ -32,7 +36,9 @@ internal interface IModulePort
 
     CommandTable Commands { get; }
 
-    /// <summary>Its pub/sub channels, which are local to the node and separate from the applications'.</summary>
+    /// <summary>
+    /// The port's pub/sub channels. They are local to the node, and separate from the channels of the normal port.
+    /// </summary>
     Channels Channels { get; }
 
     /// <summary>Selects and extends the INFO sections that follow "server".</summary>

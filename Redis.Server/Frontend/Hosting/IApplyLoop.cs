@@ -4,28 +4,27 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The serial executor that applies committed entries and runs reads. Only code that runs on it may touch the
-/// replicated state or write replies.
+/// replicated state or write replies. "Apply thread" means whichever thread is running the loop: its dedicated thread,
+/// or a network thread that found the loop idle.
 /// </summary>
 internal interface IApplyLoop
 {
-    /// <summary>Index of the last applied entry. Any thread.</summary>
+    /// <summary>Index of the last applied entry. Thread-safe.</summary>
     long AppliedIndex { get; }
 
     /// <summary>The id of the last applied entry. Apply thread only.</summary>
     EntryId LastApplied { get; }
 
-    /// <summary>
-    /// Whether a snapshot is replacing the state, which no read may see meanwhile. Apply thread only.
-    /// </summary>
+    /// <summary>Whether a snapshot is replacing the state. Reads must not run meanwhile. Apply thread only.</summary>
     bool IsStateIncomplete { get; }
 
-    /// <summary>The timestamp of the last applied entry. Any thread.</summary>
+    /// <summary>The timestamp of the last applied entry. Thread-safe.</summary>
     long ClusterTime { get; }
 
-    /// <summary>This node's clients that wait in a blocking command. Apply thread only.</summary>
+    /// <summary>The number of this node's clients that wait in a blocking command. Apply thread only.</summary>
     int BlockedClients { get; }
 
-    /// <summary>How often work was moved from a network thread to the dedicated one. Any thread.</summary>
+    /// <summary>How often work was moved from a network thread to the loop's dedicated thread. Thread-safe.</summary>
     long HandOverCount { get; }
 
     /// <summary>Queues work, which runs after the next <see cref="Signal"/>.</summary>
@@ -41,7 +40,7 @@ internal interface IApplyLoop
     void Complete(RequestStream stream, Action<RespWriter> write);
 
     /// <summary>
-    /// Sends a push message. If the client's own request is running, it follows the reply unless
+    /// Sends a push message. If the client's own request is running, the message is sent after the reply unless
     /// <paramref name="isAhead"/> is set. Apply thread only.
     /// </summary>
     void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead);

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>This node's Raft member, as connections, node-local commands and modules use it. Any thread.</summary>
+/// <summary>This node's Raft member, as connections, node-local commands and modules use it. Thread-safe.</summary>
 internal interface IConsensus : IPeerReceiver
 {
     /// <summary>Raised under the consensus lock when role, term or leader has changed.</summary>
@@ -23,13 +23,15 @@ internal interface IConsensus : IPeerReceiver
 
     ReplicaCounters Counters { get; }
 
-    /// <summary>Uncommitted entries for which somebody waits at this node.</summary>
+    /// <summary>The number of uncommitted entries whose outcome a caller on this node is waiting for.</summary>
     int PendingEntryCount { get; }
 
     /// <summary>The backpressure on clients while too many bytes wait to be committed.</summary>
     WriteBackpressure Backpressure { get; }
 
-    /// <summary>Turns a connection's staged requests into proposals and reads, in order, and publishes them.</summary>
+    /// <summary>
+    /// Turns a connection's staged requests into proposals and reads, in order, and hands them to the apply thread.
+    /// </summary>
     void Submit(RequestStream stream);
 
     /// <summary>Proposes a new entry for the request at the head of a stream. Apply thread only.</summary>
@@ -38,7 +40,9 @@ internal interface IConsensus : IPeerReceiver
     /// <summary>Registers a connection that another member has opened to this node.</summary>
     void Connected(int from, string address);
 
-    /// <summary>Runs an input of the Raft server under the consensus lock.</summary>
+    /// <summary>
+    /// Runs an action that drives the Raft server, such as starting an election, under the consensus lock.
+    /// </summary>
     void Step(Action<RaftServer> input);
 
     /// <summary>
@@ -49,15 +53,18 @@ internal interface IConsensus : IPeerReceiver
     /// <summary>Runs a step that appends an entry, and reports its outcome on the apply thread.</summary>
     ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done);
 
-    /// <summary>Proposes an entry of the server's own; false if this node does not lead or is overloaded.</summary>
+    /// <summary>
+    /// Proposes an entry that the server itself generates, without forwarding it; false if this node does not lead or
+    /// is overloaded.
+    /// </summary>
     bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done);
 
-    /// <summary>Proposes an entry through the leader; false if none is known.</summary>
+    /// <summary>Proposes an entry through the leader; false if no leader is known.</summary>
     bool ProposeViaLeader(byte[] payload, Action<ProposalFate> done);
 
     /// <summary>
     /// A read barrier: calls back on the apply thread with true once everything committed by now is applied here, or
-    /// with false if no leader confirms that. Returns false, without calling back, if no leader is known.
+    /// with false if no leader confirms the read index. Returns false, without calling back, if no leader is known.
     /// </summary>
     bool ReadBarrier(Action<bool> done);
 
@@ -67,6 +74,8 @@ internal interface IConsensus : IPeerReceiver
     /// <summary>Null on the leader; otherwise the error reply that redirects the client.</summary>
     byte[]? RefusalUnlessLeader();
 
-    /// <summary>Whether this node has synced an entry, and how many other members are known to have.</summary>
+    /// <summary>
+    /// Whether this node has synced an entry, and how many other members are known to have it on disk.
+    /// </summary>
     (bool IsLocal, int Others) CountCopies(long index);
 }

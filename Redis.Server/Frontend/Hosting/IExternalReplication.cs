@@ -10,7 +10,7 @@ namespace Redis.Server.Frontend;
 /// <param name="Lag">Seconds since its last message.</param>
 internal sealed record ReplicaStatus(string Host, int Port, string State, long Offset, long Lag);
 
-/// <summary>The scale on which INFO replication and ROLE measure progress.</summary>
+/// <summary>The replication id and offsets that INFO replication and ROLE report.</summary>
 /// <param name="Id">The replication id.</param>
 /// <param name="First">The offset before the oldest data that is retained.</param>
 /// <param name="Last">The newest offset.</param>
@@ -21,21 +21,21 @@ internal sealed record ReplicationOffsets(
     string Id, long First, long Last, long Applied, long BacklogSize, Func<long, long> OfIndex);
 
 /// <summary>
-/// Replication with servers outside the Raft group, which a module may provide. INFO replication, ROLE and WAIT add it
-/// to what they report of the group. Apply thread only, unless a member says otherwise.
+/// Replication with servers outside the Raft group, which a module may provide. INFO replication, ROLE and WAIT report
+/// these servers together with the group's members. Apply thread only, unless a member says otherwise.
 /// </summary>
 internal interface IExternalReplication
 {
     /// <summary>The external replicas of this node.</summary>
     IEnumerable<ReplicaStatus> Replicas { get; }
 
-    /// <summary>The offsets of the stream that they receive; null while there is no stream.</summary>
+    /// <summary>The offsets of the stream that the external replicas receive; null while there is no stream.</summary>
     ReplicationOffsets? Offsets { get; }
 
-    /// <summary>How many of them have acknowledged an offset, in memory or on disk. Any thread.</summary>
+    /// <summary>How many external replicas have acknowledged an offset, in memory or on disk. Thread-safe.</summary>
     int CountAcknowledged(long offset, bool isOnDisk);
 
-    /// <summary>Asks them to acknowledge now instead of within the next second.</summary>
+    /// <summary>Asks the external replicas to acknowledge now instead of within the next second.</summary>
     void RequestAcknowledgements();
 
     /// <summary>Writes the master_* fields of INFO, if the cluster replicates from another server.</summary>

@@ -1,11 +1,11 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>What the code that answers requests on the apply thread needs of its node.</summary>
+/// <summary>The services of the node that are needed to answer requests on the apply thread.</summary>
 internal interface IRequestHost
 {
     IConsensus Consensus { get; }
 
-    /// <summary>Null without a module that shares hash slots with other groups.</summary>
+    /// <summary>Routes requests to other shard groups; null if the server has no sharding module.</summary>
     IShardRouter? Router { get; }
 
     /// <summary>Whether this node forwards its clients' writes when it does not lead (raft.follower-proxy).</summary>
@@ -14,7 +14,9 @@ internal interface IRequestHost
     /// <summary>busy-reply-threshold, in milliseconds.</summary>
     long BusyThreshold { get; }
 
-    /// <summary>The leader's wall clock as far as this node knows it, by which reads decide expiry.</summary>
+    /// <summary>
+    /// This node's estimate of the leader's wall clock. Reads use it to decide whether a key has expired.
+    /// </summary>
     long ReadTime();
 
     /// <summary>Lifts the limit on committed entries that wait to be applied, or restores it.</summary>

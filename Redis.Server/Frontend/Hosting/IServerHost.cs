@@ -41,7 +41,7 @@ internal interface IServerHost : IRequestHost
     /// <summary>The feature level that all members support.</summary>
     int GroupVersion { get; }
 
-    /// <summary>The group version as of the last applied entry.</summary>
+    /// <summary>The <see cref="GroupVersion"/> as of the last applied entry.</summary>
     int AppliedGroupVersion { get; }
 
     /// <summary>Whether a member of an earlier release keeps the group version from rising.</summary>
@@ -63,7 +63,8 @@ internal interface IServerHost : IRequestHost
     long Time { get; }
 
     /// <summary>
-    /// On the leader, the cluster time of an entry appended now. It is never less than the last entry's.
+    /// On the leader, the timestamp (cluster time) that an entry appended now would get. It is never less than the last
+    /// entry's.
     /// </summary>
     long NextEntryTime { get; }
 

@@ -9,51 +9,52 @@ namespace Redis.Server.Frontend;
 internal interface IShardRouter
 {
     /// <summary>
-    /// Whether the node is configured to share slots, even if it knows no other group yet. Any thread.
+    /// Whether the node is configured to share slots, even if it knows no other group yet. Thread-safe.
     /// </summary>
     bool IsEnabled { get; }
 
-    /// <summary>The groups and their slots; null while this group is alone and has all slots. Any thread.</summary>
+    /// <summary>The groups and their slots; null while this group is alone and has all slots. Thread-safe.</summary>
     ITopology? Topology { get; }
 
     /// <summary>Called on the first member of a new cluster, once its first entry is committed.</summary>
     Task OnFoundedAsync();
 
     /// <summary>
-    /// The route for a connection's next requests; null if they all go to this group. Network thread.
+    /// The route for a connection's next requests; null if they all go to this group. Network thread only.
     /// </summary>
     IConnectionRoute? RouteOf(ClientConnection client);
 
     /// <summary>
-    /// Backpressure: completes when the connections to other groups can take more requests. Any thread.
+    /// Backpressure: completes when the connections to other groups can take more requests. Thread-safe.
     /// </summary>
     Task WaitForCapacityAsync();
 
     /// <summary>
-    /// Sends the request at the head of a stream to another group, or again later. Returns false if the refusal is the
-    /// final reply. Apply thread.
+    /// Handles a refusal such as MOVED or TRYAGAIN for a client's oldest unanswered request: sends the request to
+    /// another group, or retries it later. Returns false if the refusal must go to the client instead. Apply thread
+    /// only.
     /// </summary>
     bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload);
 
     /// <summary>
-    /// Defers the reply to the entry just applied until the other groups have its change. Returns false if there is
-    /// nothing to wait for. Apply thread.
+    /// Defers the reply to the entry just applied until the other groups have received the entry's change. Returns
+    /// false if there is nothing to wait for. Apply thread only.
     /// </summary>
     bool TryHoldReply(RequestStream stream, RespWriter reply);
 
     /// <summary>
-    /// Writes the reply that another group has given to the request at the head of a stream. Apply thread.
+    /// Writes the reply that another group has given to the request at the head of a stream. Apply thread only.
     /// </summary>
     void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply);
 
-    /// <summary>Ends a client's blocking command at another group; false if it has none. Any thread.</summary>
+    /// <summary>Ends a client's blocking command at another group; false if it has none. Thread-safe.</summary>
     bool Unblock(RequestStream stream, UnblockReason reason);
 
     /// <summary>Serves a connection on which another node relays its clients' requests.</summary>
     IPeerReceiver AcceptProxy(Transport transport, int from);
 }
 
-/// <summary>Decides which group receives a connection's requests. Network thread.</summary>
+/// <summary>Decides which group receives a connection's requests. Network thread only.</summary>
 internal interface IConnectionRoute
 {
     /// <summary>Whether the latest request goes to another group.</summary>
@@ -62,7 +63,9 @@ internal interface IConnectionRoute
     /// <summary>Whether the latest request must be answered before the next one is staged.</summary>
     bool GoesAlone { get; }
 
-    /// <summary>Whether the latest WATCH or EXEC concerns another group than the keys already watched.</summary>
+    /// <summary>
+    /// Whether the latest WATCH or EXEC goes to a different group than the keys that are already watched.
+    /// </summary>
     bool IsCrossing { get; }
 
     /// <summary>Routes a request. Returns false if it must wait until all earlier requests are answered.</summary>

@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The ids and the version with which this node identifies itself to others. Any thread.</summary>
+/// <summary>The ids and the version with which this node identifies itself to others. Thread-safe.</summary>
 internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> files, Func<int> version)
 {
     /// <summary>The cluster id, 32 characters; empty outside a cluster.</summary>
@@ -11,7 +11,7 @@ internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> fi
     /// <summary>This node's id. Before INIT or JOIN it is the configured id, or 0.</summary>
     public int NodeId => files()?.Identity.NodeId is > 0 and int id ? id : options.Raft.Id;
 
-    /// <summary>The feature level that all members support.</summary>
+    /// <summary>The highest feature level that all members of the cluster support.</summary>
     public int GroupVersion => version();
 
     /// <summary>The identity and credentials for a peer handshake.</summary>

@@ -3,8 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The outermost header of a payload: the proposal id, which identifies the node whose client sent the request. It
-/// tells every node who owns a blocked command. Requires <see cref="GroupVersion.ProposalIds"/>.
+/// The outermost header of a log entry's payload. It holds the proposal id, which identifies the proposing node, so
+/// every node knows where the client of a blocked command is connected. Requires
+/// <see cref="GroupVersion.ProposalIds"/>.
 /// </summary>
 internal static class ProposalIdPayload
 {

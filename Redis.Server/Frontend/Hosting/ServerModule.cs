@@ -9,10 +9,10 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal abstract class ServerModule
 {
-    /// <summary>Rows of the command table.</summary>
+    /// <summary>The commands that the module adds to the command table.</summary>
     public virtual IEnumerable<Command> Commands => [];
 
-    /// <summary>Adds rows to the option table.</summary>
+    /// <summary>Adds the module's options to the option table.</summary>
     public virtual void AddOptions(ServerOptions options)
     {
     }
@@ -23,17 +23,20 @@ internal abstract class ServerModule
     }
 
     /// <summary>
-    /// Adds replicated state: entry kinds, snapshot parts, a guard, observers. Tools that read a data directory call
-    /// this too, so it must not start anything.
+    /// Registers the module's replicated state, such as its kinds of log entries and its parts of a snapshot. Tools
+    /// that read a data directory call this too, so it must not start anything.
     /// </summary>
     public virtual void AddState(CommandContext context)
     {
     }
 
-    /// <summary>The groups that share the slots according to a replicated state, for tools that replay a log.</summary>
+    /// <summary>
+    /// Reads the shard groups and their slots from the replicated state; null if there are none. For tools that replay
+    /// a log.
+    /// </summary>
     public virtual ITopology? TopologyOf(CommandContext context) => null;
 
-    /// <summary>Adds INFO rows and connection hooks to a node that has not started yet.</summary>
+    /// <summary>Adds INFO fields and connection hooks to a node that has not started yet.</summary>
     /// <returns>The module's background work on this node; null if it has none.</returns>
     public virtual IModuleService? Attach(ClientServices services) => null;
 
@@ -55,7 +58,9 @@ internal interface IModuleService : IDisposable
     {
     }
 
-    /// <summary>Called under the consensus lock, before any entry of another leader is applied.</summary>
+    /// <summary>
+    /// Called under the consensus lock, when the leader changes, before any entry of the new leader is applied.
+    /// </summary>
     void OnLeaderChanged(in RaftChange change)
     {
     }

@@ -3,8 +3,9 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Fields that modules add to INFO. The core's sections call <see cref="Write"/> at named places, which keeps Redis's
-/// order of fields. Complete before the node starts.
+/// Fields that modules add to INFO. A module registers a writer for a named place, and the built-in sections call
+/// <see cref="Write"/> when they reach that place, which keeps Redis's order of fields. All writers must be added
+/// before the node starts.
 /// </summary>
 internal sealed class InfoRows
 {

@@ -64,7 +64,7 @@ internal sealed class MemoryUsage
     /// <summary>The log entries cached in memory.</summary>
     public long LogCache { get; }
 
-    /// <summary>maxmemory.</summary>
+    /// <summary>The value of maxmemory; 0 if there is no limit.</summary>
     public long Limit { get; }
 
     /// <summary>The script cache.</summary>

@@ -125,18 +125,18 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
     private void WriteSnapshot(StringBuilder text)
     {
         SnapshotId latest = host.LatestSnapshot;
-        SnapshotManager taking = host.Snapshots;
+        SnapshotManager snapshots = host.Snapshots;
         Section(text, "snapshot");
         Field(text, "snapshot_filename", options.DbFileName);
         Field(text, "snapshot_last_idx", latest.Last.Index);
         Field(text, "snapshot_last_term", latest.Last.Term);
         Field(text, "snapshot_size", latest.Size);
-        Field(text, "snapshot_time_secs", (long?)taking.LastDuration?.TotalSeconds ?? -1);
-        Field(text, "snapshots_created", taking.TakenCount);
+        Field(text, "snapshot_time_secs", (long?)snapshots.LastDuration?.TotalSeconds ?? -1);
+        Field(text, "snapshots_created", snapshots.TakenCount);
         Field(text, "snapshots_received", host.Snapshots.ReceivedCount);
-        Field(text, "snapshot_in_progress", taking.IsInProgress ? "yes" : "no");
-        Field(text, "snapshot_in_progress_last_idx", taking.InProgress.Index);
-        Field(text, "snapshot_in_progress_last_term", taking.InProgress.Term);
+        Field(text, "snapshot_in_progress", snapshots.IsInProgress ? "yes" : "no");
+        Field(text, "snapshot_in_progress_last_idx", snapshots.InProgress.Index);
+        Field(text, "snapshot_in_progress_last_term", snapshots.InProgress.Term);
         Field(text, "scrub_passes", host.Replica.Scrubber.PassCount);
         Field(text, "disk_damage_found", host.Replica.Scrubber.DamageCount);
         Field(text, "disk_damaged_files", host.Replica.Scrubber.DamagedFiles);

@@ -6,9 +6,9 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// INFO replication and ROLE, which describe the Raft group in Redis's terms. The leader is the master, and a follower
-/// is either its replica or a master of its own (<see cref="ReportedRole"/>). Offsets are log indexes, except while
-/// external replicas are streamed to: then all are bytes of that stream, so that they can be compared. Apply thread
-/// only.
+/// reports itself either as the leader's replica or as a master (<see cref="ReportedRole"/>). Offsets are normally log
+/// indexes. While this node streams to external Redis replicas, all offsets are byte positions in that stream, so that
+/// members and external replicas can be compared. Apply thread only.
 /// </summary>
 internal static class ReplicationInfo
 {
@@ -86,7 +86,7 @@ internal static class ReplicationInfo
         reply.Integer(offset);
     }
 
-    /// <summary>The constant fields with which a replica's description of its master ends.</summary>
+    /// <summary>Writes the constant fields that end a replica's part of INFO replication.</summary>
     public static void WriteReplicaSettings(StringBuilder text) =>
         InfoText.Fields(text, ("slave_priority", 100), ("slave_read_only", 1), ("replica_announced", 1));
 

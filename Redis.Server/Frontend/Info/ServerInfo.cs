@@ -6,7 +6,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>A section of INFO. A default one is included when the client names none.</summary>
+/// <summary>A section of INFO. Default sections are included when INFO is called without arguments.</summary>
 internal sealed record InfoSection(string Name, bool IsDefault, Action<StringBuilder> Write);
 
 /// <summary>
@@ -54,7 +54,8 @@ internal sealed class ServerInfo
 
     /// <summary>Formats the requested sections.</summary>
     /// <param name="wanted">
-    /// Section names. None or "default" selects the default ones, "all" or "everything" all.
+    /// Section names. An empty set or "default" selects the default sections; "all" or "everything" selects every
+    /// section.
     /// </param>
     /// <param name="asFollower">Whether to describe the node as a replica of the leader.</param>
     /// <param name="port">The module's port on which the request arrived, if any.</param>
@@ -138,7 +139,8 @@ internal sealed class ServerInfo
     private void WriteClients(StringBuilder text)
     {
         (long input, long output) = _services.Clients.LargestBuffers;
-        // Blocked clients are replicated state, so only a node that has some of its own reports them.
+        // The table of blocked clients is replicated and covers all nodes. Report its figures only if one of this
+        // node's own clients is blocked.
         BlockedClients? waiting = _services.Host.ApplyLoop.BlockedClients > 0 ? _services.Databases.Blocked : null;
         InfoText.Section(text, "Clients",
             ("connected_clients", _services.Clients.Count),

@@ -10,7 +10,7 @@ internal sealed class ChunkStream : Stream
     private long _queuedBytes;
     private bool _hasEnded;
 
-    /// <summary>Bytes that are queued and not yet read. Any thread.</summary>
+    /// <summary>Bytes that are queued and not yet read. Thread-safe.</summary>
     public long QueuedBytes => Volatile.Read(ref _queuedBytes);
 
     public override bool CanRead => true;

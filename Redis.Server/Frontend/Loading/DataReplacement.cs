@@ -4,9 +4,9 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Replaces the whole dataset with an RDB file that arrives in log entries: a full sync from an upstream Redis, or a
-/// backup. The file is loaded beside the current data, which is swapped in a single entry, so readers never see half of
-/// it. Clients cannot write meanwhile, nor while the data mirrors another server, because their writes would be lost.
-/// Apply thread only, unless a member says otherwise.
+/// backup. The file is loaded into separate databases, and a single entry swaps them in, so readers never see a partial
+/// dataset. Clients cannot write during the load, or while the cluster replicates from an upstream server, because
+/// their writes would be lost. Apply thread only, unless a member says otherwise.
 /// </summary>
 internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, IWriteGuard
 {
@@ -14,15 +14,17 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     public event Action? Replaced;
 
     /// <summary>
-    /// The file that is arriving, or null. Its chunks exist only in the log, so no snapshot is taken meanwhile. Any
-    /// thread.
+    /// The file that is arriving, or null. Its chunks exist only in the log, so no snapshot is taken meanwhile.
+    /// Thread-safe.
     /// </summary>
     public IncomingCopy? Copy { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
-    /// <summary>Any thread.</summary>
+    /// <summary>Whether clients' writes are refused. Thread-safe.</summary>
     public bool IsReadOnly => context.IsReplica || Copy is not null;
 
-    /// <summary>Set while commands of the mirrored server run, which may write.</summary>
+    /// <summary>
+    /// Set while commands from the upstream server run. They may write despite <see cref="IsReadOnly"/>.
+    /// </summary>
     public bool IsApplyingUpstream { get; set; }
 
     public bool Forbids(Command command) => IsReadOnly && command.ChangesKeys && !IsApplyingUpstream;

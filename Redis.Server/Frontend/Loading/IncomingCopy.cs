@@ -8,8 +8,9 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class IncomingCopy : IDisposable
 {
-    // Above this backlog the leader stops reading from the sender, and above twice as much applying blocks, which
-    // leaves the chunks in the log. The limit scales with the heap, which must also hold two datasets.
+    // When more bytes than this wait to be parsed, the leader stops reading the file from its source. At twice this
+    // size the apply thread blocks, so further chunks stay in the log. The limit scales with the heap, which must also
+    // hold two datasets.
     private static readonly long MaxQueuedBytes =
         Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 64, 1024 * 1024, 32 * 1024 * 1024);
 
@@ -40,13 +41,13 @@ internal sealed class IncomingCopy : IDisposable
     /// <summary>The file's auxiliary fields and functions. Valid after <see cref="Complete"/>.</summary>
     public RdbExtras Extras => _reader.Extras;
 
-    /// <summary>Keys read so far. Any thread.</summary>
+    /// <summary>Keys read so far. Thread-safe.</summary>
     public long Keys => _reader.KeysRead;
 
-    /// <summary>Whether chunks arrive faster than they are parsed. Any thread.</summary>
+    /// <summary>Whether chunks arrive faster than they are parsed. Thread-safe.</summary>
     public bool IsFull => _chunks.QueuedBytes > MaxQueuedBytes;
 
-    /// <summary>Why the file is corrupt or unsupported; null if no error was found so far. Any thread.</summary>
+    /// <summary>Why the file is corrupt or unsupported; null if no error was found so far. Thread-safe.</summary>
     public string? Refusal => (_failure as RdbFormatException)?.Message;
 
     /// <summary>Adds the next chunk. Blocks if the parser is far behind.</summary>

@@ -7,11 +7,13 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// Writes log lines to standard output or the log file, in Redis's format <c>pid:role DD Mon YYYY HH:MM:SS.mmm level
 /// message</c>. As in Redis, the file is reopened for each line, so logrotate can move it at any time. Writing has its
-/// own thread, so that a stalled disk cannot block consensus from transferring leadership.
+/// own thread, so that a stalled disk cannot block the Raft code, which must still be able to transfer leadership.
 /// </summary>
 internal sealed class LogSink : IDisposable
 {
-    /// <summary>Tells the process that launched a daemon that the start succeeded. No log line has this byte.</summary>
+    /// <summary>
+    /// The byte that a daemon sends to its launching process once startup has succeeded. No log line contains it.
+    /// </summary>
     public const byte StartedMark = 0;
 
     private const int MaxQueuedLines = 10_000;
@@ -30,7 +32,8 @@ internal sealed class LogSink : IDisposable
     /// <summary>Logs to the configured log file, or to standard output.</summary>
     /// <param name="options">The node's options.</param>
     /// <param name="starter">
-    /// The process that launched a daemon; it gets a copy of the lines until <see cref="DetachFromLauncher"/>.
+    /// A stream to the process that launched this daemon. It gets a copy of the lines until
+    /// <see cref="DetachFromLauncher"/>.
     /// </param>
     public LogSink(ServerOptions options, Stream? starter = null)
         : this(options.LogFile.Length > 0 ? options.ResolvePath(options.LogFile) : null, TimeProvider.System, starter,

@@ -5,7 +5,9 @@ internal static class LoginRefusal
 {
     public static bool Is(string reply) => reply.Split(' ')[0] is "NOAUTH" or "WRONGPASS" or "NOPERM";
 
-    /// <summary>Appends the options to check if the reply is such an error.</summary>
+    /// <summary>
+    /// If the reply is a login error, appends advice on which options to check. Other replies are returned unchanged.
+    /// </summary>
     public static string Explain(string reply) => Is(reply)
         ? $"{reply.TrimEnd('.')}: set raft.cluster-password, and raft.cluster-user if there is one, as on the other nodes"
         : reply;

@@ -15,7 +15,10 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
             ?? await client.CallAsync(words, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>Opens a connection for several requests. A null login means this node's.</summary>
+    /// <summary>
+    /// Opens a connection for several requests. If <paramref name="login"/> is null, this node's peer credentials are
+    /// used.
+    /// </summary>
     /// <exception cref="IOException">The connection or the login failed.</exception>
     public async Task<RespClient> ConnectAsync(string address, (string User, string Password)? login,
         CancellationToken cancellation)

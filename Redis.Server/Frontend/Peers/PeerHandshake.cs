@@ -20,9 +20,9 @@ internal enum PeerPurpose
 /// <summary>
 /// The outbound side of the handshake that turns a client connection into a peer connection, so that a node needs only
 /// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
-/// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The ids keep a
-/// node from talking to whichever process now has a member's old address. <see cref="InboundPeerHandshake"/> is the
-/// inbound side.
+/// [PROXY]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The receiver
+/// checks the ids, so that a node never talks to an unrelated process that has taken over a member's old address.
+/// <see cref="InboundPeerHandshake"/> is the inbound side.
 /// </summary>
 internal static class PeerHandshake
 {
@@ -34,7 +34,8 @@ internal static class PeerHandshake
     public const int OtherGroup = 0;
 
     /// <summary>
-    /// The prefix of the error that tells a node that it has been removed. It is part of the wire format.
+    /// The prefix of the error that tells a node that it has been removed. Peers parse this text, so it must not
+    /// change.
     /// </summary>
     public const string Removed = "ERR removed from the cluster";
 
@@ -88,8 +89,8 @@ internal static class PeerHandshake
         int replies = login.Length > 0 ? 2 : 1;
         string[] words = [CommandName, Text(GroupVersion.Newest), identity.ClusterId, Text(identity.NodeId), Text(to),
             identity.Address];
-        byte[] introduction = RespClient.Request(purpose == PeerPurpose.Proxy ? [.. words, ProxyWord] : words);
-        await transport.SendAsync((byte[])[.. login, .. introduction]).ConfigureAwait(false);
+        byte[] request = RespClient.Request(purpose == PeerPurpose.Proxy ? [.. words, ProxyWord] : words);
+        await transport.SendAsync((byte[])[.. login, .. request]).ConfigureAwait(false);
 
         string reply = "";
         for (int i = 0; i < replies; i++)
@@ -124,7 +125,10 @@ internal static class PeerHandshake
     public static int Negotiate(long offered) =>
         offered < GroupVersion.Oldest ? 0 : (int)Math.Min(offered, GroupVersion.Newest);
 
-    /// <summary>Why a peer with this version is refused in a group of that version; null if it is accepted.</summary>
+    /// <summary>
+    /// The error for a peer whose <paramref name="offered"/> protocol version is too old for this group; null if the
+    /// version is accepted.
+    /// </summary>
     public static string? VersionRefusal(long offered, int groupVersion)
     {
         int minimum = Math.Max(groupVersion, GroupVersion.OldestPeer);

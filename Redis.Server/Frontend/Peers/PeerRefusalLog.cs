@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Logs refused connections that may come from other nodes. Those retry constantly, so each peer is logged at most once
-/// a minute. Thread-safe.
+/// Logs connections that this node has refused and that may come from other nodes. Nodes retry constantly, so each peer
+/// is logged at most once a minute. Thread-safe.
 /// </summary>
 internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, ILogger logger)
 {
@@ -25,7 +25,8 @@ internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, IL
     }
 
     /// <summary>
-    /// Logs a failed login if it names the user of nodes, because it may come from a joining node.
+    /// Logs a failed login if it was for the user that nodes log in as (raft.cluster-user), because it may come from a
+    /// joining node with a wrong password.
     /// </summary>
     public void LogLogin(string address, string user)
     {

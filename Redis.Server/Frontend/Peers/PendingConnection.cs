@@ -4,8 +4,9 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A connection that may still be opening. A send waits until it is open, or fails with it. It records whether
-/// anything was sent, which decides between "the request was not executed" and "its outcome is unknown".
+/// A connection that may still be opening. A send waits until it is open, and fails if opening fails. The connection
+/// records whether anything was sent, which decides between "the request was not executed" and "its outcome is
+/// unknown".
 /// </summary>
 internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarget
 {
@@ -23,12 +24,14 @@ internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarge
     };
 
     /// <summary>
-    /// Returns true if nothing has been sent. In that case nothing will be, even if the connection opens right now.
+    /// Prevents all further sends and returns true, provided that nothing has been sent yet. This holds even if the
+    /// connection opens concurrently.
     /// </summary>
     public bool TryAbandon() => Interlocked.CompareExchange(ref _state, Abandoned, NothingSent) != Sent;
 
     /// <summary>
-    /// Runs a <see cref="PeerSession"/> once the connection is open. A failure to open is a disconnect.
+    /// Runs a <see cref="PeerSession"/> once the connection is open. A failure to open is reported to the receiver as a
+    /// disconnect.
     /// </summary>
     public async Task ReceiveFramesAsync(int from, IPeerReceiver receiver, ILogger logger)
     {

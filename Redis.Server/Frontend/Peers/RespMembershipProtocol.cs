@@ -25,7 +25,8 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         RespReply reply =
             await client.CallAsync(address, ["RAFT.NODE", "INSTANCE"], cancellationToken).ConfigureAwait(false);
 
-        // On a node that only joins, the cluster's user may lack the permission for RAFT.NODE.
+        // A node that is still joining may not grant RAFT.NODE to raft.cluster-user. Treat NOPERM as success with an
+        // unknown instance id.
         return !reply.IsError ? new(MembershipStatus.Done, reply.Text)
             : Has(reply, "NOPERM") ? new(MembershipStatus.Done)
             : Classify(reply);
@@ -65,7 +66,8 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
             .ConfigureAwait(false);
         if (request.Change == MembershipChange.Join && Has(reply, "ERR wrong number of arguments"))
         {
-            // Release 0.2.0 takes no cluster name, and release 0.1.0 not even an instance.
+            // Release 0.2.0 does not accept the cluster name argument, and release 0.1.0 does not accept the instance
+            // id either.
             return new(MembershipStatus.Denied, request.ClusterName.Length > 0
                 ? "cluster name differs: raft.cluster-name is not set in the cluster, "
                     + $"and '{request.ClusterName}' on the new node"

@@ -42,8 +42,8 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
     }
 
     /// <summary>
-    /// Receives frames until the connection ends. Closes it if its user loses the permission for RAFT.PEER, or its node
-    /// is removed from the cluster.
+    /// Receives frames until the connection ends. Closes the connection if the peer's ACL user loses the permission for
+    /// RAFT.PEER, or if the peer is removed from the cluster.
     /// </summary>
     public async Task RunAsync(Transport transport)
     {

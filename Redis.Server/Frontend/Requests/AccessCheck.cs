@@ -5,7 +5,10 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
-    /// <summary>Adds a restricted user's rules to the payload of a command that needs them, such as a script.</summary>
+    /// <summary>
+    /// Adds the ACL rules of a restricted user to a payload. This is for commands such as scripts, whose permissions
+    /// every node checks while they run.
+    /// </summary>
     public static ReadOnlyMemory<byte> OnBehalf(ClientConnection client, ReadOnlyMemory<byte> payload)
     {
         AclUser user = client.Session.User;
@@ -13,7 +16,10 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
             : CallerPayload.Build(CallerCache.TextOf(user, client.Services.Host.GroupVersion), payload.Span);
     }
 
-    /// <summary>A client that has logged in as a node may also do what nodes do.</summary>
+    /// <summary>
+    /// Returns the denial, or default if the command is allowed. A client that has logged in with the credentials of
+    /// nodes has the nodes' permissions in addition to its user's.
+    /// </summary>
     public AclDenial Check(Command command, CommandArgs args) =>
         client.Session.User.Rights.Check(command, args) is { IsDenied: true } denial
             && client.Session.Node?.Rights.Check(command, args).IsDenied != false ? denial : default;

@@ -1,22 +1,28 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Keeps proposing the removal of this node's waiters that no client waits for. Apply thread only.</summary>
+/// <summary>
+/// A waiter is the record of a blocked command, such as BLPOP, in the replicated state. The reconciler proposes the
+/// removal of this node's waiters whose clients no longer wait, and retries until they are gone. Apply thread only.
+/// </summary>
 internal interface IWaiterReconciler
 {
-    /// <summary>Proposes a waiter's removal, unless that is in flight already.</summary>
+    /// <summary>Proposes a waiter's removal, unless such a proposal is already in flight.</summary>
     void Remove(EntryPosition waiter, UnblockReason reason);
 
-    /// <summary>Compares waiters and clients after the queued work, without waiting for the clock.</summary>
+    /// <summary>
+    /// Schedules a comparison of waiters and clients right after the queued work, instead of at the next periodic
+    /// check.
+    /// </summary>
     void ReconcileSoon();
 
-    /// <summary>A command has blocked, and no client of this node waits for it.</summary>
+    /// <summary>Called when a command has blocked and no client of this node waits for it.</summary>
     /// <param name="session">The session of the node that proposed it.</param>
     void OnWaiterWithoutClient(long session);
 }
 
 /// <summary>
 /// Connects this node's <see cref="RequestState.Blocked"/> requests, such as BLPOP, with their waiters in the
-/// replicated state, which are identified by their entries. Apply thread only.
+/// replicated state, each of which is identified by the log entry of its command. Apply thread only.
 /// </summary>
 internal sealed class BlockedRequests : IWaiterReplies
 {
@@ -27,7 +33,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     private readonly IRequestHost _host;
     private readonly WaiterRights _rights;
 
-    // A waiter is served in the middle of another client's entry, so it cannot use the engine's writer.
+    // A waiter is served in the middle of another client's entry, so it cannot use the engine's reply writer, which
+    // holds that client's reply.
     private readonly RespWriter _reply;
     private RequestStream? _served;
 
@@ -53,7 +60,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Set once, before the first entry is applied.</summary>
     public IWaiterReconciler? Reconciler { get; set; }
 
-    /// <summary>The request at the head of a stream has blocked when its entry was applied.</summary>
+    /// <summary>Registers a client's oldest unanswered request, which blocked when its entry was applied.</summary>
     public void Add(EntryPosition entry, RequestStream stream, ClientRequest request, ReadOnlyMemory<byte> payload)
     {
         request.MarkBlocked(_context.Slots is null ? default : payload.ToArray());
@@ -79,8 +86,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>
-    /// Ends a client's blocking command; false if it has none. CLIENT UNBLOCK also ends one that is not applied yet.
-    /// After a disconnect such a command still runs, and is removed if it blocks.
+    /// Ends a client's blocking command; false if it has none. CLIENT UNBLOCK also ends a command whose entry is not
+    /// applied yet. A disconnect does not: the command still runs, and its waiter is removed if it blocks.
     /// </summary>
     public bool Unblock(RequestStream stream, UnblockReason reason)
     {
@@ -186,8 +193,9 @@ internal sealed class BlockedRequests : IWaiterReplies
 
     /// <summary>Proposes a command again whose waiter was removed because the leader took this node for dead.</summary>
     /// <remarks>
-    /// The node may have been paused, with the end of the client's connection still unread. A read barrier comes first,
-    /// during which the network thread finds that out. Otherwise the command could take an element for nobody.
+    /// This process may have been suspended, and the client may have disconnected meanwhile. A read barrier comes
+    /// first, which gives the network thread time to notice the disconnect. Otherwise the command could pop an element
+    /// that no client receives.
     /// </remarks>
     private void Resume(RequestStream stream, ClientRequest request, BlockedClient waiter)
     {

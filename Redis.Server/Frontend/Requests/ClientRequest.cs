@@ -21,14 +21,15 @@ internal enum RequestKind : byte
 }
 
 /// <summary>
-/// What a request waits for. Every request also waits until the earlier ones of its connection are answered.
+/// The stage of a request, which says what it waits for. Every request also waits until the earlier ones of its
+/// connection are answered.
 /// </summary>
 internal enum RequestState : byte
 {
     /// <summary>The slot holds no request.</summary>
     Free,
 
-    /// <summary>It has passed the gate, and waits to be submitted with its batch.</summary>
+    /// <summary>It has been parsed and checked, and waits to be submitted with its batch.</summary>
     Staged,
 
     /// <summary>It waits for its entry to be applied.</summary>
@@ -40,7 +41,10 @@ internal enum RequestState : byte
     /// <summary>A read or a local command that can run.</summary>
     Ready,
 
-    /// <summary>A read that runs again after an entry has advanced cluster time (<see cref="ReadRunner"/>).</summary>
+    /// <summary>
+    /// A read that waits for a log entry and then runs again, for example so that a key can expire first
+    /// (<see cref="ReadRunner"/>).
+    /// </summary>
     Repeating,
 
     /// <summary>A blocking command that waits in the replicated state (<see cref="BlockedRequests"/>).</summary>
@@ -61,13 +65,14 @@ internal enum RequestState : byte
 /// </summary>
 /// <remarks>
 /// The usual paths are Staged, Proposed, Free for a write, and Staged, Confirming, Ready, Free for a read.
-/// <see cref="MayBecome"/> lists all transitions, and any other stops the node: a request that is answered twice, or
-/// by the outcome of another one, would give clients wrong results unnoticed.
-/// <para>The network thread owns a request until it is published, and the apply thread from then on.</para>
+/// <see cref="MayBecome"/> lists all transitions, and any other transition stops the node. Otherwise a request that is
+/// answered twice, or with another request's outcome, would silently give clients wrong results.
+/// <para>The network thread owns a request until <see cref="RequestStream.Publish"/> hands it over, and the apply
+/// thread from then on.</para>
 /// </remarks>
 internal sealed class ClientRequest
 {
-    // A slot keeps its buffer for the next request up to this size. Larger ones come from the pool.
+    // A slot keeps its buffer for the next request up to this size. Larger buffers come from the pool.
     private const int MaxKeptBuffer = 256;
     private const int MinBuffer = 64;
 
@@ -75,7 +80,7 @@ internal sealed class ClientRequest
     private byte[]? _rented;
     private ParsedCommand _parsed;
 
-    /// <summary>The position in its connection's requests, from 1.</summary>
+    /// <summary>The request's sequence number on its connection, starting at 1.</summary>
     public long Number { get; private set; }
 
     public RequestKind Kind { get; private set; }
@@ -86,8 +91,8 @@ internal sealed class ClientRequest
     public Command? Command { get; private set; }
 
     /// <summary>
-    /// The request in the format of a log entry. That of a staged write still lies in the connection's input buffer,
-    /// and lacks <see cref="Header"/> and <see cref="Database"/>; <see cref="CopyTo"/> adds them.
+    /// The request in the format of a log entry. The payload of a staged write still lies in the connection's input
+    /// buffer, and lacks <see cref="Header"/> and <see cref="Database"/>; <see cref="CopyTo"/> adds them.
     /// </summary>
     public ReadOnlyMemory<byte> Payload { get; private set; }
 
@@ -103,13 +108,18 @@ internal sealed class ClientRequest
     /// <summary>The watched keys that EXEC depends on. They are unwatched when this request is answered.</summary>
     public WatchSet? Watches { get; set; }
 
-    /// <summary>Whether the entry carries <see cref="Watches"/>, so that every node decides the transaction.</summary>
+    /// <summary>
+    /// Whether the entry carries <see cref="Watches"/>, so that every node can decide whether EXEC aborts.
+    /// </summary>
     public bool CarriesWatches { get; set; }
 
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
-    /// <summary>Whether a read decides expiry by cluster time alone, without the leader's clock.</summary>
+    /// <summary>
+    /// Whether a read decides expiry by cluster time (the timestamp of the last applied entry), rather than by the
+    /// leader's current clock.
+    /// </summary>
     public bool UsesClusterTime { get; set; }
 
     /// <summary>
@@ -120,7 +130,9 @@ internal sealed class ClientRequest
     /// <summary>Whether <see cref="Reply"/> comes from another shard group.</summary>
     public bool WasRelayed { get; private set; }
 
-    /// <summary>The positions of a plain command's arguments in its frame; empty if they were not kept.</summary>
+    /// <summary>
+    /// The positions of the arguments in the request's bytes; empty unless <see cref="KeepArguments"/> was called.
+    /// </summary>
     public ReadOnlySpan<ArgRange> Arguments => _parsed.Ranges;
 
     /// <summary>The number of bytes that <see cref="CopyTo"/> writes.</summary>
@@ -153,7 +165,7 @@ internal sealed class ClientRequest
     /// <summary>Submits a local command or a known reply, which need nothing from Raft.</summary>
     public void Accept() => Become(Kind == RequestKind.Reply ? RequestState.Resolved : RequestState.Ready);
 
-    /// <summary>Raft has the payload from now on.</summary>
+    /// <summary>Marks the request as proposed, and drops its payload, which Raft now holds.</summary>
     public void MarkProposed()
     {
         Become(RequestState.Proposed);
@@ -175,7 +187,10 @@ internal sealed class ClientRequest
         Payload = payload;
     }
 
-    /// <summary>Keeps the payload, because a group that refuses the request names another one to ask.</summary>
+    /// <summary>
+    /// Marks the request as sent to another shard group. The payload is kept, because that group may redirect the
+    /// request.
+    /// </summary>
     public void MarkRelayed()
     {
         if (State == RequestState.Staged && Kind == RequestKind.Write)
@@ -187,7 +202,9 @@ internal sealed class ClientRequest
         Become(RequestState.Relayed);
     }
 
-    /// <summary>Relays a request that a group has refused, with the payload for the next one.</summary>
+    /// <summary>
+    /// Marks a request that one shard group has refused as sent to the next group, with a new payload.
+    /// </summary>
     public void MarkRelayed(byte[] payload)
     {
         Become(RequestState.Relayed);
@@ -202,7 +219,10 @@ internal sealed class ClientRequest
         Reply = reply;
     }
 
-    /// <summary>Like <see cref="Resolve"/>, for a timeout: the command was not rejected, and may have run.</summary>
+    /// <summary>
+    /// Like <see cref="Resolve"/>, for a timeout. The command may have run, so this clears <see cref="Command"/> to
+    /// keep INFO from counting a rejected call.
+    /// </summary>
     public void Abandon(byte[] error)
     {
         Resolve(error);
@@ -223,11 +243,12 @@ internal sealed class ClientRequest
         }
     }
 
-    /// <summary>The life cycle.</summary>
+    /// <summary>Whether a request may go from one state to the other.</summary>
     public static bool MayBecome(RequestState from, RequestState to) => to switch
     {
         RequestState.Staged => from is RequestState.Free,
-        // From Ready: a function call that turns out to write. From Blocked: a wait that was ended by mistake.
+        // From Ready: a function call that turns out to write. From Blocked: a blocking command that is proposed again,
+        // because the leader wrongly presumed this node dead and ended its wait.
         RequestState.Proposed => from is RequestState.Staged or RequestState.Ready or RequestState.Blocked,
         RequestState.Confirming => from is RequestState.Staged,
         RequestState.Ready => from is RequestState.Staged or RequestState.Confirming or RequestState.Repeating,

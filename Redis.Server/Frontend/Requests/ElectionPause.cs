@@ -4,7 +4,7 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// With raft.follower-proxy, holds back requests for data while this node knows no leader or is catching up, so that
-/// clients see a pause instead of errors. A pause ends after raft.proxy-response-timeout at the latest. Any thread.
+/// clients see a pause instead of errors. A pause ends after raft.proxy-response-timeout at the latest. Thread-safe.
 /// </summary>
 internal sealed class ElectionPause(RaftSection options)
 {
@@ -13,7 +13,7 @@ internal sealed class ElectionPause(RaftSection options)
     private bool _knowsLeader;
     private int _catchUps;
 
-    /// <summary>Whether requests wait now.</summary>
+    /// <summary>Whether requests are currently held back.</summary>
     public bool IsOn => _period is { } period && options.FollowerProxy && Platform.TickCount < period.Until;
 
     /// <summary>Whether this node is between <see cref="BeginCatchUp"/> and <see cref="EndCatchUp"/>.</summary>
@@ -23,7 +23,8 @@ internal sealed class ElectionPause(RaftSection options)
     public Task EndAsync() => IsOn && _period is { } period ? period.Ended : Task.CompletedTask;
 
     /// <summary>
-    /// The node loads a snapshot, or has just started and does not know the group version and the current users yet.
+    /// Starts a pause because the node is loading a snapshot, or has just started and does not yet know the current ACL
+    /// users and the cluster's feature level.
     /// </summary>
     public void BeginCatchUp()
     {
@@ -75,7 +76,8 @@ internal sealed class ElectionPause(RaftSection options)
 
         public long Until { get; }
 
-        // A task for each waiter: of several that await one task, all but the first continue on the thread pool.
+        // Each caller gets its own task. If several awaited the same task, all but the first would continue on the
+        // thread pool.
         public Task Ended => Task.WhenAny(_ended.Task, _timedOut);
 
         public void End() => _ended.TrySetResult();

@@ -10,12 +10,15 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? OfUs
 
 /// <summary>
 /// Checks every request on arrival, in the order of Redis's processCommand: command, arity, login, permissions, memory,
-/// the state of the connection. It stages the error reply, or passes the request to <see cref="RequestClassifier"/>.
-/// The prefixes RAFT and RAFT.ONCE are unwrapped here. Network thread only.
+/// the state of the connection. It stages an error reply (adds it to the connection's next batch), or passes the
+/// request to <see cref="RequestClassifier"/>. The prefixes RAFT and RAFT.ONCE are unwrapped here. Network thread only.
 /// </summary>
 internal sealed class Gate(ClientServices services, ClientConnection client, RequestPipeline pipeline)
 {
-    /// <summary>RedisRaft's prefix for a command that goes through Raft. All do here, so it is dropped.</summary>
+    /// <summary>
+    /// RedisRaft's prefix for a command that goes through Raft. In this server no command needs the prefix, so it is
+    /// dropped.
+    /// </summary>
     public const string RaftPrefix = "raft";
 
     public static readonly byte[] OutOfMemory =
@@ -31,11 +34,14 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private readonly AccessCheck _access = new(services.AclLog, client);
     private readonly RequestClassifier _classifier = new(services, client, pipeline);
 
-    // The cached verdict: the user's rights if nothing else can refuse a plain command at the moment; otherwise null.
+    // The cached verdict for plain data commands such as GET and SET: the user's ACL rights if only those rights could
+    // refuse such a command now; null if the full checks are needed.
     private AclRights? _plainRights;
     private bool _hasVerdict;
 
-    /// <summary>Holds back requests that must be decided by the current users.</summary>
+    /// <summary>
+    /// Holds back a request until this node has caught up, if stale ACL users could lead to a wrong decision.
+    /// </summary>
     public UserBarrier Barrier { get; } = new(services);
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
@@ -51,7 +57,10 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         return first;
     }
 
-    /// <summary>Stages an error reply. It breaks an open transaction, and ends it if the command is EXEC.</summary>
+    /// <summary>
+    /// Stages an error reply. An open transaction is marked so that its EXEC fails. If the refused command is EXEC
+    /// itself, the transaction ends.
+    /// </summary>
     public static void Refuse(ClientConnection client, Command? command, byte[] reply)
     {
         if (command is not null && TransactionControl.IsExec(command))
@@ -66,12 +75,15 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         client.Pipeline.Stage(RequestKind.Reply, command, reply);
     }
 
-    /// <summary>Called before each batch. All its requests have arrived by then, so they can share a verdict.</summary>
+    /// <summary>
+    /// Discards the cached verdict before each batch. Within a batch the verdict can be shared, because all requests of
+    /// the batch arrived before it was computed.
+    /// </summary>
     public void ForgetVerdict() => _hasVerdict = false;
 
     /// <summary>
-    /// The fast path for commands such as GET and SET. The checks that do not depend on the command are made once for a
-    /// run of them. Returns false, and does nothing, if the request needs the full checks.
+    /// The fast path for commands such as GET and SET. The checks that do not depend on the command are made once for
+    /// consecutive commands of this kind. Returns false, and does nothing, if the request needs the full checks.
     /// </summary>
     public bool TryStagePlain(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -89,17 +101,23 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         return true;
     }
 
-    /// <summary>Stages a request or the reply that refuses it, unless it asks for the <see cref="Barrier"/>.</summary>
+    /// <summary>
+    /// Stages a request, or the error reply that refuses it. Stages nothing if the request first has to wait for the
+    /// <see cref="Barrier"/>.
+    /// </summary>
     /// <param name="command">The command that the arguments name; null if there is none.</param>
     /// <param name="args">The request.</param>
-    /// <param name="frame">Its bytes.</param>
+    /// <param name="frame">The request's RESP bytes.</param>
     public void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         ForgetVerdict();
         Stage(command, args, frame, token: default);
     }
 
-    /// <summary>Must cover every condition of <see cref="Check"/> that can apply to a plain command.</summary>
+    /// <summary>
+    /// Computes the cached verdict. It must cover every condition of <see cref="Check"/> that can apply to a plain
+    /// command.
+    /// </summary>
     private AclRights? PlainRights()
     {
         AclRights rights = client.Session.User.Rights;
@@ -188,14 +206,20 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         }
     }
 
-    /// <summary>Whether the decision about a request is final, and a change of users could reverse it.</summary>
+    /// <summary>
+    /// Whether the request must be checked against up-to-date ACL users. That is so if this node alone makes the
+    /// decision, and a change of users that it has not applied yet could reverse the decision.
+    /// </summary>
     private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
         needsAuth || isDenied
             ? command != ConnectionCommands.Peer
                 && (isDenied || services.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
-    /// <summary>Whether this node's memory would refuse the request, now or by the flag in its entry.</summary>
+    /// <summary>
+    /// Whether the request could fail because this node exceeds maxmemory: either here, or when it is applied, through
+    /// the out-of-memory flag in its log entry.
+    /// </summary>
     private bool MayLackMemory(Command command) =>
         (MayAddData(command) || (command is ScriptCommand && command.MayWrite)
             || (TransactionControl.IsExec(command) && client.Transaction.HasScript))
@@ -204,8 +228,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
     /// <param name="hasToken">
-    /// A request with a token may have run before and must then get its stored reply, so only the log can refuse it for
-    /// the state of the cluster.
+    /// Whether the request has an idempotency token. Such a request may have run before and must then get its stored
+    /// reply, so OOM and READONLY are decided only when its entry is applied.
     /// </param>
     private byte[]? RefusalOf(Command command, bool hasToken)
     {
@@ -237,8 +261,10 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     /// <summary>
-    /// A lagging node may be in the middle of a restore that ended long ago, so it leaves the refusal to the log. The
-    /// log cannot refuse a transaction as a whole, so for those it is enough to have caught up since the start.
+    /// Whether this node is current enough to reply READONLY itself. A lagging node may still be replaying a restore
+    /// that ended long ago, so normally only an up-to-date leader refuses; elsewhere the write is checked when it is
+    /// applied. Applying cannot refuse a transaction as a whole, so inside MULTI any node refuses once it has finished
+    /// catching up.
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
         client.Transaction.IsOpen ? !services.Host.Pause.IsCatchingUp : services.Host.Consensus.IsUpToDateLeader;
@@ -253,8 +279,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         TransactionControl.IsExec(command) ? client.Transaction.AccessesData : command.AccessesData;
 
     /// <summary>
-    /// RAFT.ONCE token command: checked and classified as the command inside, but logged with its token. A local
-    /// command is safe to repeat, and runs without it.
+    /// Unwraps "RAFT.ONCE token command". The request is checked and classified as the inner command, but its log entry
+    /// keeps the token. A local command is safe to repeat, so it runs without the token.
     /// </summary>
     private void UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -297,16 +323,16 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     private void StagePeer(CommandArgs args)
     {
-        if (InboundPeerHandshake.TryAccept(args, client, out InboundPeerHandshake? introduction, out string refusal))
+        if (InboundPeerHandshake.TryAccept(args, client, out InboundPeerHandshake? handshake, out string refusal))
         {
-            pipeline.Stage(RequestKind.Reply, null, Encoding.ASCII.GetBytes($"+OK {introduction.Version}\r\n"));
-            client.BecomePeer(introduction);
+            pipeline.Stage(RequestKind.Reply, null, Encoding.ASCII.GetBytes($"+OK {handshake.Version}\r\n"));
+            client.BecomePeer(handshake);
         }
         else
         {
             if (services.Host.Consensus.IsStarted)
             {
-                // other refusals are temporary
+                // a node that has not started refuses only temporarily
                 services.Refusals.LogHandshake(client.Session.Address, refusal, node: AclText.Of(args[5]));
             }
 

@@ -12,13 +12,13 @@ internal interface IRequester : IDenialObserver
     /// <summary>The name from CLIENT SETNAME; empty if there is none.</summary>
     string Name { get; }
 
-    /// <summary>The user that it is logged in as.</summary>
+    /// <summary>The ACL user that the client is logged in as.</summary>
     string UserName { get; }
 
-    /// <summary>Its credentials; null for a relayed session.</summary>
+    /// <summary>The client's credentials; null for a relayed session.</summary>
     ClientLogin? Login { get; }
 
-    /// <summary>Whether it is a relayed session.</summary>
+    /// <summary>Whether the client is connected to another node, which relays its requests.</summary>
     bool IsProxied { get; }
 
     /// <summary>Receives push messages; null for a relayed session, whose own node sends them.</summary>
@@ -38,11 +38,13 @@ internal interface IRequester : IDenialObserver
     void CutOff(bool lacksMemory);
 
     /// <summary>
-    /// Queues the reply to the request at the head. The caller clears the writer before its next use.
+    /// Queues the reply to the client's oldest unanswered request. The caller clears the writer before its next use.
     /// </summary>
     void Respond(RespWriter reply);
 
-    /// <summary>The connection to the shard group that had its requests was lost.</summary>
+    /// <summary>
+    /// Called when the connection to the shard group that was serving this client's requests is lost.
+    /// </summary>
     void OnGroupUnreachable();
 
     /// <summary>Called after each request has left the stream.</summary>

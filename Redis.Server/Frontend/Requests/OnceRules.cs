@@ -38,7 +38,10 @@ internal static class OnceRules
             : null;
     }
 
-    /// <summary>Whether a local command changes data or membership. No entry would record its token.</summary>
+    /// <summary>
+    /// Whether a local command changes data or membership. Such a command cannot have a token, because no log entry
+    /// would record the token.
+    /// </summary>
     private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
         && (command.IsWrite || command == ClientCommands.Unblock || local.MayChangeCluster
             || (command.Has(CommandFlags.Admin) && command.OwnName.StartsWith("raft."u8)
@@ -66,7 +69,7 @@ internal static class OnceRules
     }
 
     /// <summary>
-    /// The payload of a request that was rewritten for the log, and has lost its token in the process.
+    /// Builds the payload of a request that was rewritten for the log, and adds back the token that rewriting removed.
     /// </summary>
     public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame)
     {

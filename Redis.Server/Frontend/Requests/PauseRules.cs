@@ -6,15 +6,15 @@ namespace Redis.Server.Frontend;
 internal static class PauseRules
 {
     /// <summary>
-    /// A request that would be refused anyway does not wait. One that MULTI only queues waits for CLIENT PAUSE, as in
-    /// Redis.
+    /// Whether the request has to wait. A request that would be refused anyway does not wait. As in Redis, CLIENT PAUSE
+    /// also holds back a request that MULTI would only queue.
     /// </summary>
     public static bool Holds(ClientConnection client, CommandArgs args)
     {
         args = args.From(Gate.SkipRaftPrefixes(client, args, 0));
         Command? command = client.Commands.Lookup(args);
 
-        // A peer's handshake must not wait for a leader, because there may never be one without it.
+        // A peer's handshake must not wait for a leader, because electing a leader may need that very connection.
         if (command is null || !command.Accepts(args.Count) || command == ConnectionCommands.Peer
             || command is LocalCommand { InlineReply: not null } || Gate.NeedsAuth(client, command))
         {

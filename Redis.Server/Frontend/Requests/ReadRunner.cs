@@ -4,10 +4,11 @@ namespace Redis.Server.Frontend;
 
 /// <summary>Runs reads whose read index is confirmed and applied. Apply thread only.</summary>
 /// <remarks>
-/// A read must not change the state, so in two cases it waits for a log entry and runs again. If it meets a key that
-/// has expired by the leader's clock but not by cluster time, it waits for a tick. If it has a result to cache (the
-/// estimate of PFCOUNT, the script of EVAL_RO), it is proposed itself. It waits only once, whatever becomes of the
-/// entry: it is confirmed already, so the state at cluster time is a correct answer too.
+/// A read must not change the state, so in two cases it waits for a log entry and then runs again. First, a key may
+/// have expired by the leader's clock but not yet by cluster time, the timestamp of the last applied entry. The read
+/// then waits for a tick, an entry that only advances cluster time. Second, the read may have a result to cache (the
+/// estimate of PFCOUNT, the script of EVAL_RO), and is then proposed as an entry. A read waits only once, even if the
+/// entry is lost: its read index is already confirmed, so an answer as of cluster time is also correct.
 /// </remarks>
 internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     IRequestHost host)
@@ -16,11 +17,13 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
     private readonly CommandContext _context = runner.Context;
 
-    // A tick in flight may be older than these reads, so they share the next one.
+    // Reads that arrived while a tick was in flight. That tick's timestamp may be too early for them, so they share the
+    // next tick.
     private readonly List<(RequestStream Stream, long Number)> _forNextTick = [];
     private bool _isTickInFlight;
 
-    // Consecutive reads of one client share a prefetch and a reading of the clock, which all of them precede.
+    // A run is a series of consecutive reads of one client, up to request number _runThrough. They share one key
+    // prefetch and one reading of the clock, which is valid for all because they all arrived before it.
     private long _runThrough;
     private long _now;
     private bool _leads;
@@ -132,16 +135,17 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     }
 
     /// <summary>
-    /// Whether cluster time has to catch up before a transaction starts: a watched key has expired, or some key has and
-    /// the transaction cannot run twice.
+    /// Whether a transaction must wait for a tick before it starts. It must if a watched key has expired by the
+    /// leader's clock. A transaction that cannot run twice must also wait if any key has expired.
     /// </summary>
     private bool NeedsTickFirst(ClientRequest read, bool runsOnce) =>
         (read.Watches?.EarliestExpiry < _now || (runsOnce && _context.Databases.EarliestExpiry < _now))
             && loop.ClusterTime < _now;
 
     /// <summary>
-    /// Turns an FCALL into a write: it was taken for a read because this node had not applied the function's new
-    /// version. The connection holds back writes while such a call is in flight, so the order of its requests is kept.
+    /// Turns an FCALL into a write. The call was classified as a read because this node had not applied the function's
+    /// new version. The connection holds back writes while such a call is in flight, so the order of its requests is
+    /// kept.
     /// </summary>
     private bool TryPromote(RequestStream stream, ClientRequest read)
     {
@@ -160,7 +164,10 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         return true;
     }
 
-    /// <summary>Lets a read wait for the given entry, or for a tick. False if none can be proposed.</summary>
+    /// <summary>
+    /// Proposes the given entry, or a tick if it is null, and makes the read wait for it. Returns false if nothing can
+    /// be proposed.
+    /// </summary>
     private bool TryRepeat(RequestStream stream, ClientRequest read, byte[]? entry)
     {
         read.Assert(!read.UsesClusterTime, "a read waits for at most one entry");

@@ -4,8 +4,9 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Stages a request that has passed the <see cref="Gate"/>: rewrites it for the log where necessary, and queues it in
-/// the open transaction or decides its <see cref="RequestKind"/>. Network thread only.
+/// Takes a request that the <see cref="Gate"/> has accepted, and stages it (adds it to the next batch). Rewrites the
+/// request for the log where necessary, and queues it in the open transaction or decides its <see cref="RequestKind"/>.
+/// Network thread only.
 /// </summary>
 internal sealed class RequestClassifier(ClientServices services, ClientConnection client, RequestPipeline pipeline)
 {
@@ -19,7 +20,10 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         && (command.Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights)) == 0
         && !command.IsForAllGroups && command != OnceCommand.Row;
 
-    /// <summary>Whether a request can only be a read, and so may follow an FCALL that may turn out to write.</summary>
+    /// <summary>
+    /// Whether a request is certainly a read. Only such requests may be pipelined after a read-only FCALL, which can
+    /// still turn out to be a write.
+    /// </summary>
     public static bool IsRead(ClientConnection client, Command? command, CommandArgs args) =>
         !client.Transaction.IsOpen && command is not null && command.Accepts(args.Count)
         && (command is ScriptCommand script ? script.IsRead(client.Services.Scripts, args)
@@ -29,7 +33,10 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     public bool IsIgnored(Command command) => services.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
         && ignored.Contains(command.FullName.Split('|')[0]);
 
-    /// <summary>The log has the original names of commands, whatever rename-command calls them on this node.</summary>
+    /// <summary>
+    /// Restores a command's original name if rename-command has changed it, because other nodes may not have the same
+    /// renames.
+    /// </summary>
     public ReadOnlyMemory<byte> WithOriginalName(Command command, CommandArgs args, ReadOnlyMemory<byte> frame) =>
         services.Commands.HasRenamed && !args.Is(0, command.OwnName)
             ? FrameRewriting.Build([command.OwnName], args, 1) : frame;
@@ -46,7 +53,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             return;
         }
 
-        // Two local commands change replicated state, and are replaced by internal commands of the log.
+        // ACL SETUSER, ACL DELUSER and CLIENT UNBLOCK can change replicated state. They are then replaced by internal
+        // commands that go through the log.
         if (changesUsers)
         {
             client.Session.HiddenRules = setsUser ? UserEntries.HiddenRules(args) : [];
@@ -63,7 +71,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         {
             frame = WithOriginalName(command, args, frame);
 
-            // Two headers have the form of a command. Neither has the name and arity of a real one.
+            // Two of the headers of a log entry are encoded like commands. No real command has their name and arity, so
+            // a client's request can never be mistaken for one.
             if (!Envelope.IsBareCommand(frame.Span))
                 throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
         }

@@ -5,12 +5,13 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Turns a connection's input into batches of requests: parses them, passes each through the <see cref="Gate"/>, and
-/// submits the batch with one call. Earlier batches may still be in flight. Network thread only, unless stated
-/// otherwise.
+/// submits the batch with one call. A request is "staged" while it is in the batch being built. Earlier batches may
+/// still be in flight. Network thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A batch ends early when the next request has to wait (<see cref="WaitAsync"/>): for the reply to one that may change
-/// its meaning, for the <see cref="RequestWindow"/>, for the <see cref="UserBarrier"/>, or for the end of a pause.
+/// A batch ends early when the next request has to wait (<see cref="WaitAsync"/>): for the reply to an earlier request
+/// that may change its meaning (such as AUTH), for the <see cref="RequestWindow"/>, for the <see cref="UserBarrier"/>,
+/// or for the end of a pause.
 /// </remarks>
 internal sealed class RequestPipeline
 {
@@ -50,13 +51,13 @@ internal sealed class RequestPipeline
     /// <summary>The minimum length of the incomplete request in the input.</summary>
     public int NeededBytes => _parser.MinRequestLength;
 
-    /// <summary>Whether the next request waits for the end of CLIENT PAUSE, or for a leader. Any thread.</summary>
+    /// <summary>Whether the next request waits for the end of CLIENT PAUSE, or for a leader. Thread-safe.</summary>
     public bool IsPaused => _isPaused;
 
     /// <summary>Whether the latest request goes to another shard group.</summary>
     public bool IsRemote => _route is { IsRemote: true };
 
-    /// <summary>Whether the latest WATCH or EXEC concerns another shard group than the watched keys.</summary>
+    /// <summary>Whether the latest WATCH or EXEC goes to a different shard group than the watched keys.</summary>
     public bool IsCrossing => _requests.Watches is not null && _route is { IsCrossing: true };
 
     /// <summary>Whether no request is staged or in flight.</summary>
@@ -88,7 +89,7 @@ internal sealed class RequestPipeline
         return needsInput;
     }
 
-    /// <summary>Adds a request that the gate has decided about to the batch.</summary>
+    /// <summary>Adds a request, or its error reply, to the batch after the <see cref="Gate"/> has checked it.</summary>
     public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
         if (kind is RequestKind.Local or RequestKind.Reply)
@@ -108,7 +109,7 @@ internal sealed class RequestPipeline
     {
         if (_hasLeftWhileHeld)
         {
-            _client.StageClose(default); // it would take an element that was pushed after its client had left
+            _client.StageClose(default); // it could pop an element that no client would receive
             return;
         }
 
@@ -116,7 +117,7 @@ internal sealed class RequestPipeline
         DrainAfterThis();
     }
 
-    /// <summary>Stages EXEC, DISCARD or UNWATCH, which takes the watched keys with it.</summary>
+    /// <summary>Stages EXEC, DISCARD or UNWATCH, and moves the client's watched keys to that request.</summary>
     public ClientRequest StageEndOfWatch(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
         ClientRequest request = Stage(kind, command, bytes);
@@ -124,10 +125,15 @@ internal sealed class RequestPipeline
         return request;
     }
 
-    /// <summary>Later requests wait for the reply to the latest one, because it may change what they mean.</summary>
+    /// <summary>
+    /// Makes later requests wait for the reply to the latest staged request, because that request may change their
+    /// meaning.
+    /// </summary>
     public void DrainAfterThis() => _mustDrain = true;
 
-    /// <summary>Only reads are staged until the latest request is answered, because it may turn out to write.</summary>
+    /// <summary>
+    /// Allows only reads to be staged until the latest request, an FCALL that may turn out to write, is answered.
+    /// </summary>
     public void HoldBackWrites() => _writesWaitFor = _requests.LastStaged;
 
     /// <summary>Waits until the next batch may be staged.</summary>
@@ -185,8 +191,9 @@ internal sealed class RequestPipeline
         if (_drained is not { } drained)
             return;
 
-        // The connection reads again before its reply is sent, so the client's next request keeps its place among those
-        // of other clients. Pipelined requests are not parsed on this thread.
+        // With no buffered input, resume the connection inline. It then starts reading before its reply is sent, so the
+        // client's next request keeps its order relative to those of other clients. With buffered input, resume it on
+        // another thread, so that the apply thread does not parse requests.
         if (_socket.Length == 0)
             drained.TrySetResult();
         else if (!drained.Task.IsCompleted)
@@ -202,7 +209,8 @@ internal sealed class RequestPipeline
         bool mayHold = MayHoldRequests();
         while (_requests.StagedCount < _window.Batch)
         {
-            // The rest of its pipeline would run with the deleted user's rights, or as the default user.
+            // The client's user was deleted. The rest of its pipeline would otherwise run with the deleted user's
+            // rights, or as the default user.
             if (_client.HasLostUser)
             {
                 _client.CloseAfterReply();
@@ -225,7 +233,7 @@ internal sealed class RequestPipeline
             bool endsBatch = false;
             if (_parser.Count > 0)
             {
-                // The log gets the array that an inline command stands for.
+                // An inline command is converted to a RESP array, which is the form that the log stores.
                 CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
                 ReadOnlyMemory<byte> frame = _parser.WasInline ? args.Frame.ToArray() : input[..length];
                 Command? command = _client.Commands.Lookup(args);
@@ -252,7 +260,10 @@ internal sealed class RequestPipeline
 
     private bool IsAnyPauseOn => _services.Pause.Kind != PauseKind.None || _services.Host.Pause.IsOn;
 
-    /// <summary>Stages a request with all checks. False if it stays in the input until after a wait.</summary>
+    /// <summary>
+    /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
+    /// parsed again later.
+    /// </summary>
     private bool TryStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
         if (_route is not null && !_route.TryEnter(args, IsEmpty))
@@ -282,10 +293,14 @@ internal sealed class RequestPipeline
         return true;
     }
 
-    /// <summary>Names the user of the next requests, and ends a login that a stale view of the users allowed.</summary>
+    /// <summary>
+    /// Sets the header that names the ACL user of the next requests. Also logs the client out if it was admitted
+    /// without a password only because this node had not yet applied a new password.
+    /// </summary>
     private void IdentifyUser()
     {
-        // The header comes first: every change of users that it counts as applied must be seen by the checks after it.
+        // Build the header before checking any permissions. The header records the revision of the users, and the
+        // checks must see at least that revision.
         ClientSession session = _client.Session;
         _requests.UserHeader = session.Node is not null ? null
             : _userHeaders.Of(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
@@ -293,7 +308,9 @@ internal sealed class RequestPipeline
             (session.IsAuthenticated, session.AdmittedAt) = (false, 0);
     }
 
-    /// <summary>Samples the latency of a request, unless it depends on other clients.</summary>
+    /// <summary>
+    /// Samples the latency of a request, unless it may block, in which case its latency depends on other clients.
+    /// </summary>
     private void BeginTiming(ClientRequest last)
     {
         if (last.Kind is RequestKind.Read or RequestKind.Write && !last.MayBlock
@@ -331,7 +348,8 @@ internal sealed class RequestPipeline
                 _client.OnInputEnded();
         }
 
-        // After a short wait it may be a client that has only closed its sending side, and wants its replies.
+        // Treat the client as gone only after a long wait. After a short wait, it may merely have closed its sending
+        // side and still expect its replies.
         _hasLeftWhileHeld |= _requests.IsGone
             && Platform.TickCount - began >= _services.Options.Raft.ElectionTimeout.TotalMilliseconds;
     }

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>CLIENT REPLY.</summary>
+/// <summary>The mode set by CLIENT REPLY.</summary>
 internal enum ReplyMode : byte
 {
     On,
@@ -20,8 +20,10 @@ internal enum ReplyMode : byte
 /// <summary>One client's unanswered requests in order, and the settings that decide how they are answered.</summary>
 /// <remarks>
 /// The requests are a ring of reusable slots with one producer and one consumer, so neither needs a lock. The network
-/// thread stages a batch and publishes each request as it submits it. The apply thread answers them from the head.
-/// At all times <see cref="LastAnswered"/> &lt;= <see cref="LastPublished"/> &lt;= <see cref="LastStaged"/>.
+/// thread first stages a batch (fills its slots), and then publishes each request, which here means handing it to the
+/// apply thread and has nothing to do with pub/sub. The apply thread answers from the head, the oldest request.
+/// Requests are numbered from 1. At all times <see cref="LastAnswered"/> &lt;= <see cref="LastPublished"/> &lt;=
+/// <see cref="LastStaged"/>.
 /// </remarks>
 internal sealed class RequestStream(IRequester client, SendQueue output) : EngineClient, IClientIdentity
 {
@@ -59,7 +61,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     public override IDenialObserver DenialWitness => client;
 
-    // Set by the network thread before it stages or submits the requests that they apply to.
+    // The network thread sets the next properties before it stages or submits the requests that they apply to.
 
     public bool WritesLowerCase { get; set; }
 
@@ -69,7 +71,8 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public byte[]? UserHeader { get; set; }
 
     /// <summary>
-    /// The error for reads and writes if the leader would refuse the login (<see cref="AccessComparison"/>).
+    /// The error reply for reads and writes if the leader would not accept the client's credentials; otherwise null
+    /// (<see cref="AccessComparison"/>).
     /// </summary>
     public byte[]? LoginRefusal { get; set; }
 
@@ -77,18 +80,21 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public TransactionLocalCommands? LocalParts { get; set; }
 
     /// <summary>
-    /// Whether the client is a node that retries what this one refuses temporarily. Later requests are then refused
-    /// too, so that they cannot overtake the retry.
+    /// Whether the client is another node, which retries a request after a temporary refusal. After such a refusal all
+    /// later requests are refused too, so that they cannot overtake the retry.
     /// </summary>
     public bool StopsAtRefusal { get; init; }
 
-    /// <summary>The refusal at which the stream has stopped for good. Guarded by the consensus lock.</summary>
+    /// <summary>
+    /// With <see cref="StopsAtRefusal"/>, the first refusal, which all later requests also get. Guarded by the
+    /// consensus lock.
+    /// </summary>
     public byte[]? Refusal { get; set; }
 
-    /// <summary>Belongs to the <see cref="IShardRouter"/>.</summary>
+    /// <summary>Per-client state that only the <see cref="IShardRouter"/> uses.</summary>
     public object? RouterState { get; set; }
 
-    // Changed on the apply thread only.
+    // The next properties are changed on the apply thread only.
 
     /// <summary>The RESP version (HELLO).</summary>
     public int ProtocolVersion { get; set; } = 2;
@@ -110,7 +116,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>The total running time of the client's commands, in nanoseconds.</summary>
     public long RunningNanoseconds { get; private set; }
 
-    // Any thread.
+    // The next properties may be used from any thread.
 
     /// <summary>Whether the connection is closed, so that replies are dropped.</summary>
     public bool IsMuted { get; set; }
@@ -134,7 +140,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>Whether the next request is held back until the client has read its replies.</summary>
     public bool IsBackedUp { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>Ends a WAIT early; null if there is none.</summary>
+    /// <summary>Completing this ends the client's WAIT command early; null if the client is not in WAIT.</summary>
     public TaskCompletionSource<UnblockReason>? Wait { get; set; }
 
     /// <summary>The entry of the request that is <see cref="RequestState.Blocked"/>; null if there is none.</summary>
@@ -144,7 +150,10 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         set => _awaited = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
     }
 
-    /// <summary>The entry for CLIENT UNBLOCK: of a command that is blocked, or may block once it is applied.</summary>
+    /// <summary>
+    /// The log entry that CLIENT UNBLOCK targets: the entry of a command that is blocked, or may block once it is
+    /// applied.
+    /// </summary>
     public EntryPosition? UnblockableEntry
     {
         get
@@ -199,7 +208,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     /// <summary>Adds a request to the next batch. Network thread only.</summary>
     /// <param name="kind">How it is answered.</param>
-    /// <param name="command">Its row of the command table, if it has one.</param>
+    /// <param name="command">The command, if the request has one.</param>
     /// <param name="bytes">
     /// Its frame or payload; for <see cref="RequestKind.Reply"/> the reply, which is not copied.
     /// </param>
@@ -245,19 +254,22 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         request.Release();
         Volatile.Write(ref _taken, _taken + 1);
 
-        // The caller next looks whether the network thread waits for the last reply (RequestPipeline.DrainAsync).
+        // The caller next checks whether the network thread is waiting for the last reply. This barrier pairs with the
+        // one in RequestPipeline.DrainAsync, so that the wake-up cannot be missed.
         if (_taken == LastPublished)
             Interlocked.MemoryBarrier();
     }
 
-    /// <summary>Records the entry of a write that may block, for <see cref="UnblockableEntry"/>. Any thread.</summary>
+    /// <summary>Records the entry of a write that may block, for <see cref="UnblockableEntry"/>. Thread-safe.</summary>
     public void SetEntry(long number, EntryPosition entry)
     {
         lock (_lock)
             _lastEntry = (number, entry);
     }
 
-    /// <summary>The write is proposed again, or was refused. Any thread.</summary>
+    /// <summary>
+    /// Undoes <see cref="SetEntry"/>, because the write is proposed again or was refused. Thread-safe.
+    /// </summary>
     public void ForgetEntry(long number)
     {
         lock (_lock)
@@ -267,7 +279,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>Gives a write its refusal, or a relayed request its reply. Apply thread only.</summary>
     public void Resolve(long number, ReadOnlyMemory<byte> reply)
     {
-        // A relayed request may have been given up before its reply came (Responder.AdvanceTo).
+        // A relayed request may have been abandoned before its reply came (Responder.AdvanceTo).
         if (Find(number) is { State: RequestState.Proposed or RequestState.Relayed } request)
             request.Resolve(reply);
     }
@@ -302,7 +314,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         return false;
     }
 
-    /// <summary>Drops the slots of a past burst, if few were needed since the last call. Any thread.</summary>
+    /// <summary>Shrinks the ring after a burst, if few slots were needed since the last call. Thread-safe.</summary>
     public void TrimExcess()
     {
         lock (_lock)
@@ -334,7 +346,10 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         }
     }
 
-    /// <summary>Both rings hold the same slots, so the apply thread may use either meanwhile.</summary>
+    /// <summary>
+    /// Doubles the ring. The old and the new ring hold the same request objects, so the apply thread may use either
+    /// meanwhile.
+    /// </summary>
     private ClientRequest?[] Grow(ClientRequest?[] ring)
     {
         ClientRequest?[] larger = new ClientRequest?[ring.Length * 2];

@@ -10,12 +10,13 @@ internal struct RequestWindow
     /// <summary>The size for a new connection.</summary>
     public const int First = 128;
 
-    // With one more batch this fits into a ring of 8192 slots.
+    // MaxSize plus one batch fits into a request ring of 8192 slots.
     private const int MaxSize = 7 * 1024;
     private const int MaxBatch = 1024;
     private const int MinSize = 4;
 
-    // Replies to writes cannot be held back, and add to what the client has not read yet.
+    // The target size of one window's replies. It stays well below the limit of unsent bytes, because replies to writes
+    // cannot be held back and add to whatever the client has not read yet.
     private const double TargetBytes = Responder.MaxUnsentBytes / 4;
 
     private static readonly double TargetNanoseconds = TimeSpan.FromMilliseconds(50).TotalNanoseconds;
@@ -28,7 +29,7 @@ internal struct RequestWindow
     {
     }
 
-    /// <summary>With more requests in flight the client waits for replies.</summary>
+    /// <summary>The limit on requests in flight. Above it, no more are parsed until the replies are written.</summary>
     public int Size { get; private set; } = First;
 
     /// <summary>The most requests in one batch.</summary>

@@ -46,11 +46,14 @@ internal sealed class Responder
     public RequestStream? Running { get; private set; }
 
     /// <summary>
-    /// A stream whose next request is too slow for a network thread. The dedicated thread begins with it.
+    /// A stream whose next request is too slow to run inline on a network thread. The apply loop's dedicated thread
+    /// takes over, and serves this stream first.
     /// </summary>
     public RequestStream? Unfinished { get; set; }
 
-    /// <summary>A writer for output that is produced while the engine's own writer holds another reply.</summary>
+    /// <summary>
+    /// Creates a writer for output that is produced while the engine's own writer holds another reply.
+    /// </summary>
     public RespWriter CreateWriter(bool isExpendable) =>
         new() { UsesBlocks = true, CanBeDropped = isExpendable, ErrorWritten = _reply.ErrorWritten };
 
@@ -66,8 +69,9 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// Answers the requests before a write whose entry is about to be applied, and returns the write. The state just
-    /// before the entry is right for those reads, confirmed or not, because it was committed after they arrived.
+    /// Answers the requests before a write whose entry is about to be applied, and returns the write. Those reads may
+    /// use the state just before the entry even without a confirmed read index, because the entry was committed after
+    /// they arrived.
     /// </summary>
     /// <param name="stream">The client.</param>
     /// <param name="number">The write's number.</param>
@@ -144,8 +148,8 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// Lets another shard group answer a request that has just been refused for its hash slot. Only a client's sole
-    /// request is redirected, because a later one would overtake it.
+    /// Lets another shard group answer a request that has just been refused for its hash slot. The request is
+    /// redirected only if the client has no other request in flight, because a later request would overtake it.
     /// </summary>
     public bool TryRedirect(RequestStream stream, ReadOnlyMemory<byte> payload) =>
         _context.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
@@ -155,13 +159,15 @@ internal sealed class Responder
     /// Delays the reply briefly if the write has just given the default user a password; otherwise returns false.
     /// </summary>
     /// <remarks>
-    /// A lagging node tells later connections from earlier ones by its estimate of the leader's clock
-    /// (<see cref="ReplicatedUsers.LocksOut"/>), which is rounded down twice. Without the delay, a connection that is
-    /// opened right after the reply could pass for an earlier one, and need no password.
+    /// Connections that were opened before the password was set stay authenticated. A lagging node decides which those
+    /// are from its estimate of the leader's clock (<see cref="ReplicatedUsers.LocksOut"/>), which can be slightly
+    /// early because of rounding. Without the delay, a connection opened right after the reply could count as an
+    /// earlier one, and need no password.
     /// </remarks>
     public bool TryDelayNewPassword(RequestStream stream, ClientRequest write, long entryTime)
     {
-        // The connection stages nothing after either kind of request until it is answered.
+        // Only EXEC (which has no Command) and ACL SETUSER can set a password. Deferring their reply is safe, because
+        // the connection submits no further request until they are answered.
         bool mayChangeUsers = write.Command is null ? !stream.Client.IsProxied
             : write.Command.Form?.Of == AclCommands.SetUser;
         if (!mayChangeUsers || _context.Users.LockedAt != entryTime)
@@ -238,7 +244,10 @@ internal sealed class Responder
         }
     }
 
-    /// <summary>The reply to a relayed transaction has gaps for its local commands, which have yet to run.</summary>
+    /// <summary>
+    /// Whether a reply is too slow to write on a network thread: it is large, or it belongs to a relayed transaction
+    /// whose local commands have yet to run.
+    /// </summary>
     private static bool IsSlowToWrite(RequestStream stream, ClientRequest request) =>
         request.Reply.Length > MaxInlineReply
             || (request is { WasRelayed: true, Command: null } && stream.LocalParts is not null);

@@ -9,8 +9,8 @@ namespace Redis.Server.Frontend;
 /// replies of node-local commands. The leader proposes each answer as an entry.
 /// </summary>
 /// <remarks>
-/// That entry follows the script's own in the log, so it cannot wait to be applied. It is picked up when it is
-/// committed, while the apply thread waits in the middle of the script.
+/// The answer's entry comes after the script's entry in the log, so it cannot be applied before the script ends. The
+/// answer is therefore taken as soon as it is committed, while the apply thread waits in the middle of the script.
 /// </remarks>
 internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
 {
@@ -27,7 +27,7 @@ internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
     /// </summary>
     public bool IsStale { get; private set; }
 
-    /// <summary>Records a committed entry if it is an answer. Any thread.</summary>
+    /// <summary>Records a committed entry if it is an answer. Thread-safe.</summary>
     public void OnCommitted(in LogEntry answer)
     {
         if (!IsAnswer(answer))
@@ -41,7 +41,10 @@ internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
         }
     }
 
-    /// <summary>Waits for the verdict, which the leader also proposes. Apply thread only.</summary>
+    /// <summary>
+    /// Waits for the committed verdict on whether the script may continue. If this node leads, it proposes the verdict.
+    /// Apply thread only.
+    /// </summary>
     public ScriptVerdict Await(long entry, int number) => Await(entry, number, []).Verdict;
 
     /// <summary>
@@ -89,7 +92,7 @@ internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
     }
 
     /// <summary>
-    /// Ends the wait, because a snapshot is about to replace the state or the node stops. Any thread.
+    /// Ends the wait, because a snapshot is about to replace the state or the node stops. Thread-safe.
     /// </summary>
     public void Abandon()
     {
@@ -120,8 +123,8 @@ internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
     }
 
     /// <summary>
-    /// Forgets an answer once its own entry is applied. Returns false if the entry was an abandoned script, and does
-    /// not count as applied.
+    /// Called after each entry is applied, and forgets the answer if the entry holds one. Returns false if the entry
+    /// was an abandoned script, which does not count as applied.
     /// </summary>
     public bool OnApplied(in LogEntry applied)
     {

@@ -4,9 +4,9 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Keeps the node responsive during a long script. Between two of its instructions, this answers the requests that need
-/// not wait for it, with BUSY or, like SCRIPT KILL, by running them. Writes that are proposed already wait. Apply
-/// thread only.
+/// Keeps the node responsive during a long script. Between two instructions of the script, this class answers other
+/// clients' requests: most get BUSY, and a few, such as SCRIPT KILL, are run. Writes that are already proposed wait for
+/// the script to end. Apply thread only.
 /// </summary>
 internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
     CommandMeter meter, IRequestHost host) : IScriptHost
@@ -64,7 +64,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         _reply.Version = stream.ProtocolVersion;
         _reply.IsMuted = stream.WantsNoReply;
 
-        // No read sees data now, so none needs its read index.
+        // During a script, reads get BUSY or return no data, so they need not wait for a read index.
         if (request.State is RequestState.Confirming or RequestState.Repeating)
             request.MarkReady();
 

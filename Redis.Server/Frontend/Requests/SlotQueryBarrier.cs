@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Delays replies about hash slots until this node has caught up once after its start. While it replays its log, it
-/// would claim slots that have moved to other groups.
+/// Delays replies about hash slots until this node has caught up once after its start. While it replays its log, the
+/// node would otherwise claim slots that have moved to other groups.
 /// </summary>
 internal sealed class SlotQueryBarrier(IApplyLoop application, IConsensus consensus, Func<bool> isSharded)
 {

@@ -14,6 +14,7 @@ internal static class SlotRefusal
         "-CLUSTERDOWN The coordinator "u8.ToArray(),
     ];
 
+    /// <summary>Whether the reply is one of these errors.</summary>
     public static bool IsOne(ReadOnlySpan<byte> reply)
     {
         if (reply is not [(byte)'-', ..])
@@ -29,7 +30,7 @@ internal static class SlotRefusal
     }
 
     /// <summary>
-    /// Whether the refusal may apply to all requests at that node, and not just to a key in migration.
+    /// Whether the refusal may apply to all requests to the node that sent it, and not just to a key in migration.
     /// </summary>
     public static bool IsOfNode(ReadOnlySpan<byte> reply) =>
         IsOne(reply) && !IsAsk(reply) && !reply.StartsWith("-TRYAGAIN\r"u8);

@@ -3,7 +3,7 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect when they are staged, because they decide what the
+/// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect as soon as they are parsed, because they decide what the
 /// requests pipelined after them mean.
 /// </summary>
 internal static class TransactionControl
@@ -31,7 +31,7 @@ internal static class TransactionControl
     private static readonly Command Discard = new("discard", 1, Flags | CommandFlags.Fast, AclCategories.Transaction,
         handler: null);
 
-    // Inside MULTI it is queued like any other command and then does nothing, because EXEC has ended WATCH.
+    // Inside MULTI, UNWATCH is queued like any other command and then does nothing, because EXEC has ended WATCH.
     private static readonly LocalCommand Unwatch = new("unwatch", 1, Flags | CommandFlags.Fast,
         AclCategories.Transaction, (_, _, reply) => reply.Ok());
 
@@ -114,7 +114,9 @@ internal static class TransactionControl
         End(client);
     }
 
-    /// <summary>Closes the transaction. A preceding ASKING ends with it, whether it ran or not.</summary>
+    /// <summary>
+    /// Closes the transaction. This also clears a preceding ASKING, whether or not the transaction ran.
+    /// </summary>
     private static void End(ClientConnection client)
     {
         client.IsAsking = false;
@@ -182,7 +184,8 @@ internal static class TransactionControl
     }
 
     /// <summary>
-    /// Redacts passwords in local commands, whose originals stay in <see cref="TransactionLocalCommands"/>.
+    /// Returns a queued command as it is written to the log. Passwords in local commands are redacted; the unredacted
+    /// commands stay on this node in <see cref="TransactionLocalCommands"/>.
     /// </summary>
     private static byte[] InLog(ClientConnection client, Command command, byte[] frame) =>
         command is LocalCommand ? client.Services.Secrets.Redact(command, frame) : frame;
