@@ -127,17 +127,18 @@ internal sealed class Node : INode
 
     /// <summary>
     /// Disconnects a user's subscribers whose channels are no longer permitted, because messages are not checked
-    /// individually. Also disconnects subscribers and monitors that a lagging node admitted without the new password.
+    /// individually. Also disconnects subscribers and monitors that this node admitted without a password because it
+    /// had not yet applied the entry that set the password.
     /// </summary>
     private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {
         foreach (ClientConnection client in services.Clients.All.Where(
             client => client.Session.User == user && client.Local.ReceivesPushes))
         {
-            bool hearsTooMuch = Enum.GetValues<SubscriptionKind>().Any(kind =>
+            bool hasForbiddenChannel = Enum.GetValues<SubscriptionKind>().Any(kind =>
                 client.Local.Subscriptions.NamesOf(kind)
                     .Any(name => !user.Rights.AllowsChannel(name, isPattern: kind == SubscriptionKind.Pattern)));
-            if (hearsTooMuch || services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
+            if (hasForbiddenChannel || services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
                 client.Kill();
         }
     }
@@ -155,18 +156,18 @@ internal sealed class Node : INode
     /// <exception cref="ConfigurationException">A node would not start with them.</exception>
     public static void Check(ServerOptions options)
     {
-        ConfigurationErrors refusals = new();
+        ConfigurationErrors errors = new();
         CommandTable table = new(Commands);
-        refusals.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
-        refusals.Try(() => RenamedCommands.Of(table, options.Security.RenamedCommands));
-        refusals.Try(() => _ = new TlsEndpoint(options, NullLogger.Instance));
+        errors.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
+        errors.Try(() => RenamedCommands.Of(table, options.Security.RenamedCommands));
+        errors.Try(() => _ = new TlsEndpoint(options, NullLogger.Instance));
         if (options is { Port: 0, Tls.Port: 0, UnixSocket: "" })
         {
-            refusals.Add(new ConfigurationException("the configuration", 0, "port 0",
+            errors.Add(new ConfigurationException("the configuration", 0, "port 0",
                 "there is no way in: set port, tls-port or unixsocket"));
         }
 
-        refusals.ThrowIfAny();
+        errors.ThrowIfAny();
     }
 
     /// <summary>Creates a node that has no connections to peers or clients, for offline tools.</summary>
@@ -174,7 +175,8 @@ internal sealed class Node : INode
     {
         State state = State.New(options);
 
-        // A script gets the replies to INFO and the like from the log. This one is used only if the log has none.
+        // A script gets the replies to INFO and the like from the log. This error reply is used only if the log has not
+        // recorded a reply.
         state.Context.Scripts.NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
             ? static (_, reply) => reply.Error("ERR the node is being recovered") : null;
         return (new RaftHost(options, state.Context, state.Users,

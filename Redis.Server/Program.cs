@@ -51,11 +51,11 @@ internal static class Program
                     ToolContext.SubcommandsOf(ModuleList.All).Select(one => (one.Name, one.Summary)), Console.Out);
                 return ExitCode.Success;
             case ["--check-config", .. string[] rest]:
-                ConfigurationErrors refusals = new();
-                ServerOptions given = CommandLine.Parse(ModuleList.All, rest, StandardInput, refusals);
-                refusals.Try(() => LogSink.Check(given));
-                refusals.Try(() => Node.Check(given));
-                refusals.ThrowIfAny();
+                ConfigurationErrors errors = new();
+                ServerOptions given = CommandLine.Parse(ModuleList.All, rest, StandardInput, errors);
+                errors.Try(() => LogSink.Check(given));
+                errors.Try(() => Node.Check(given));
+                errors.ThrowIfAny();
                 Console.WriteLine("The configuration is valid.");
                 return ExitCode.Success;
             case [var name, .. string[] rest] when !name.StartsWith('-')
@@ -86,7 +86,8 @@ internal static class Program
         if (exitCode != ExitCode.Success || !process.MustRestart)
             return exitCode;
 
-        // The options are parsed again, because the old node has registered its handlers with them.
+        // The options are parsed again, because the old node has registered its change handlers on the old options
+        // object.
         LazyTextReader again = new("standard input", () => new MemoryStream(ByteText.Encode(input.Text)));
         return await RunNodeAsync(args, again).ConfigureAwait(false);
     }

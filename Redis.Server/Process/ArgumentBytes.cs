@@ -14,7 +14,7 @@ internal static class ArgumentBytes
             ? Last(arguments.Length, File.ReadAllBytes(RawArguments)) : arguments;
 
     /// <summary>
-    /// The last <paramref name="count"/> null-terminated strings. Those before them are the executable and the
+    /// The last <paramref name="count"/> null-terminated strings. The earlier strings are the executable and the
     /// runtime's own arguments.
     /// </summary>
     private static string[] Last(int count, ReadOnlySpan<byte> texts)

@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// <summary>
 /// Implements the daemonize option. The runtime cannot fork, so a launcher starts a detached child that reads the
 /// configuration again. The launcher exits once clients can connect, so that a script can continue with redis-cli. If
-/// the node fails to start, the launcher prints its log and exits with its code.
+/// the node fails to start, the launcher prints the child's log and exits with the child's exit code.
 /// </summary>
 internal static partial class Daemon
 {
@@ -23,8 +23,8 @@ internal static partial class Daemon
     public static bool IsThis => Environment.GetEnvironmentVariable(ChildVariable) is { Length: > 0 };
 
     /// <summary>
-    /// Whether this process must launch a child. It does not under a supervisor that waits for it: systemd, as in
-    /// Redis, or <c>local-cluster</c>.
+    /// Whether this process must launch a child. No child is launched under a supervisor that waits for this process to
+    /// exit: systemd (as in Redis) or <c>local-cluster</c>.
     /// </summary>
     public static bool IsWanted(ServerOptions options) => options.Daemonize
         && new[] { ChildVariable, ServiceNotification.SocketVariable, LocalNode.StopWithParent }
@@ -46,7 +46,8 @@ internal static partial class Daemon
         IReadOnlyList<string> program = LocalClusterPlan.ThisProgram();
         ProcessStartInfo start = new(program[0], [.. program.Skip(1), .. arguments])
         {
-            // The runtime keeps duplicates of the standard streams open, so the child must not inherit them.
+            // The child must not inherit the launcher's standard streams: its runtime would keep duplicates of them
+            // open even after the child has detached.
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             RedirectStandardError = true,

@@ -10,14 +10,16 @@ internal sealed class IdleCompaction : IDisposable
     /// <summary>The interval between checks for idleness.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>The allocation since the last collection below which another is not worth its cost.</summary>
+    /// <summary>
+    /// Another collection is worth its cost only after this many bytes have been allocated since the last one.
+    /// </summary>
     public const long MinAllocatedBytes = 16_000_000;
 
     /// <summary>The share of processor time up to which the node counts as idle.</summary>
     private const double IdleShare = 0.05;
 
     /// <summary>
-    /// A timer that is later than this indicates an overloaded machine, on which a pause would last much longer than
+    /// If the timer fires later than this, the machine is overloaded, and a pause would last much longer than
     /// predicted.
     /// </summary>
     private static readonly TimeSpan MaxTimerDelay = TimeSpan.FromMilliseconds(50);
@@ -25,7 +27,7 @@ internal sealed class IdleCompaction : IDisposable
     /// <summary>How many checks in a row must find the node idle.</summary>
     public const int IdleChecks = 2;
 
-    // The pause is roughly proportional to the used bytes. Until one is measured, assume 1 ms per megabyte.
+    // The pause is roughly proportional to the used bytes. Until a pause has been measured, assume 1 ms per megabyte.
     private const double InitialSecondsPerByte = 1e-9;
 
     private readonly IManagedHeap _heap;

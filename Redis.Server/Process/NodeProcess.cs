@@ -16,7 +16,10 @@ internal sealed class NodeProcess(
 
     private string? _pidFile;
 
-    /// <summary>After a successful run: whether damaged files were set aside, and a new node is to run.</summary>
+    /// <summary>
+    /// Whether the node has stopped in order to set its damaged files aside and rejoin the cluster, so that the caller
+    /// must run a new node.
+    /// </summary>
     public bool MustRestart { get; private set; }
 
     /// <summary>Runs the node until it is stopped or fails, and returns the exit code.</summary>

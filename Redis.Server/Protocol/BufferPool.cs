@@ -8,7 +8,8 @@ namespace Redis.Server.Protocol;
 /// </summary>
 internal static class BufferPool
 {
-    // Must equal the limit of the send queues of Raft.Storage, which take over reply buffers and return them.
+    // Must equal the largest pooled size of Raft.Storage's send queues, which take ownership of reply buffers and
+    // return them to the same pool.
     private const int LargestPooled = 4 * 1024 * 1024;
 
     /// <summary>Returns an uninitialized buffer of at least the given length.</summary>

@@ -27,7 +27,7 @@ internal readonly ref struct CommandArgs
     public ReadOnlySpan<byte> Frame => _frame;
 
     /// <summary>
-    /// Whether this covers all arguments of the frame, which is not so after <see cref="From"/> skipped some.
+    /// Whether this view has all arguments of the frame. False if <see cref="From"/> has skipped some.
     /// </summary>
     public bool IsWhole { get; }
 

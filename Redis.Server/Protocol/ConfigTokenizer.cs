@@ -4,7 +4,7 @@ namespace Redis.Server.Protocol;
 
 /// <summary>
 /// Splits and quotes configuration lines by the rules of redis.conf. Double quotes allow the escapes \n \r \t \b \a and
-/// \xHH; single quotes allow \'. \xHH denotes one byte, so a non-ASCII character takes several.
+/// \xHH; single quotes allow \'. \xHH denotes one byte, so a non-ASCII character takes several such escapes.
 /// </summary>
 internal static class ConfigTokenizer
 {
@@ -13,7 +13,7 @@ internal static class ConfigTokenizer
 
     /// <summary>
     /// Splits a configuration file line and drops a trailing comment. A # does not start a comment in the first value,
-    /// or at the start of a longer word in user (a password hash) and rename-command.
+    /// or at the start of a longer word in the directives "user" (where it marks a password hash) and "rename-command".
     /// </summary>
     public static List<string>? SplitLine(string line) => Split(line, static (words, rest) =>
         words.Count > 1 && rest[0] == '#'

@@ -5,7 +5,9 @@ namespace Redis.Server.Protocol;
 /// </summary>
 internal sealed class ReplyBlocks
 {
-    /// <summary>The block size of send queues, which can then keep these buffers as they are.</summary>
+    /// <summary>
+    /// Equals the block size of the send queues, so that a queue can take these buffers without copying them.
+    /// </summary>
     public const int BlockSize = 256 * 1024;
 
     private readonly List<Block> _blocks = [];
@@ -16,7 +18,7 @@ internal sealed class ReplyBlocks
     /// <summary>The first block, or empty if there is none.</summary>
     public ReadOnlySpan<byte> Head => _blocks.Count > 0 ? _blocks[0].Bytes : default;
 
-    /// <summary>Appends a buffer rented from <see cref="Buffers"/> and takes ownership of it.</summary>
+    /// <summary>Appends a buffer rented from <see cref="BufferPool"/> and takes ownership of it.</summary>
     public void Add(byte[] buffer, int length)
     {
         _blocks.Add(new Block(buffer, length));

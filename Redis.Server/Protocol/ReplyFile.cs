@@ -4,8 +4,8 @@ namespace Redis.Server.Protocol;
 internal sealed class BrokenReplyException(IOException reason) : IOException(reason.Message, reason);
 
 /// <summary>
-/// Streams a file that a server sends as its reply. It cannot seek, but claims to: the tar writer needs the length of
-/// an entry in advance, and asks only a seekable stream for it.
+/// Streams a file that a server sends as its reply. The stream cannot seek, but <see cref="CanSeek"/> is true: the tar
+/// writer needs the length of an entry in advance, and reads the length only from a seekable stream.
 /// </summary>
 internal sealed class ReplyFile(RespClient client, long length) : Stream
 {

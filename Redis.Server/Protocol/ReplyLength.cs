@@ -3,7 +3,7 @@ namespace Redis.Server.Protocol;
 /// <summary>Finds the boundaries of values in a complete RESP reply.</summary>
 internal static class ReplyLength
 {
-    /// <summary>Length of the first value in <paramref name="reply"/>, all that it contains included.</summary>
+    /// <summary>Length of the first value in <paramref name="reply"/>, including any nested values.</summary>
     /// <exception cref="FormatException">The bytes do not hold a complete value.</exception>
     public static int Of(ReadOnlySpan<byte> reply)
     {

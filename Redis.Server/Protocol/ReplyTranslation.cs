@@ -3,8 +3,8 @@ using System.Buffers.Text;
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// Translates a reply between RESP versions. RESP3 is downgraded as <see cref="RespWriter"/> does it. From RESP2 only
-/// nulls are upgraded, because an array does not show whether it stood for a map or a set.
+/// Translates a reply between RESP versions. RESP3 is downgraded in the same way as in <see cref="RespWriter"/>. From
+/// RESP2 only nulls are upgraded, because an array does not show whether it stood for a map or a set.
 /// </summary>
 internal static class ReplyTranslation
 {

@@ -8,7 +8,7 @@ internal enum ParseStatus
     /// </summary>
     Complete,
 
-    /// <summary>The request is incomplete. Call again with the same bytes once more have been appended.</summary>
+    /// <summary>The request is incomplete. Append more input, and call again from the same first byte.</summary>
     Incomplete,
 
     /// <summary>A protocol error. Reply with <see cref="RequestParser.Error"/> and close the connection.</summary>
@@ -56,8 +56,8 @@ internal sealed class RequestParser
 
     /// <summary>
     /// The complete request as a RESP array: the bytes received, or, for an inline command, the array it stands for.
-    /// Valid until the next call. <paramref name="input"/> and <paramref name="consumed"/> are those of the call that
-    /// completed it.
+    /// Valid until the next call. <paramref name="input"/> and <paramref name="consumed"/> must be the values from the
+    /// <see cref="Parse"/> call that completed the request.
     /// </summary>
     public ReadOnlySpan<byte> Frame(ReadOnlySpan<byte> input, int consumed) =>
         WasInline ? _inlineFrame.AsSpan(0, _inlineLength) : input[..consumed];
@@ -84,7 +84,7 @@ internal sealed class RequestParser
 
     /// <summary>
     /// Parses the request that starts at the first byte of <paramref name="input"/>. After Incomplete the next call
-    /// must start at the same byte. <paramref name="consumed"/> is its length when complete, else 0.
+    /// must start at the same byte. <paramref name="consumed"/> is the request's length when complete, else 0.
     /// </summary>
     public ParseStatus Parse(ReadOnlySpan<byte> input, out int consumed)
     {

@@ -35,8 +35,8 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>
-    /// Whether replies have the format of Redis 7.0. Scripts can store the replies that they get, so they must get this
-    /// format while members of release 0.1.0 run them too.
+    /// Whether replies have the format of Redis 7.0. Scripts use this format while the group has members of release
+    /// 0.1.0: a script can store a reply, so different formats would make the replicas diverge.
     /// </summary>
     public bool UsesRedis70Format { get; set; }
 
@@ -63,8 +63,8 @@ internal sealed class RespWriter : IDisposable
     public bool CanBeDropped { get; set; }
 
     /// <summary>
-    /// The length above which the reply is dropped and deferred. The caller then regenerates it where it does not delay
-    /// other clients.
+    /// The length above which the reply is dropped and <see cref="IsDeferred"/> is set. The caller then generates the
+    /// reply again on a thread where it does not delay other clients.
     /// </summary>
     public int DeferralThreshold { get; set; } = int.MaxValue;
 
@@ -83,10 +83,14 @@ internal sealed class RespWriter : IDisposable
     /// <summary>Called with the text of every error reply, even while muted.</summary>
     public ErrorListener? ErrorWritten { get; set; }
 
-    /// <summary>Number of error replies written since the last <see cref="Clear"/> or set by the owner.</summary>
+    /// <summary>
+    /// The number of error replies written since the last <see cref="Clear"/>. The caller may adjust it.
+    /// </summary>
     public int ErrorCount { get; set; }
 
-    /// <summary>The output as one contiguous span. A reply that is held in blocks is copied together first.</summary>
+    /// <summary>
+    /// The output as one contiguous span. A reply that is held in blocks is first copied into one buffer.
+    /// </summary>
     public ReadOnlySpan<byte> Written => WrittenMemory.Span;
 
     /// <summary>Like <see cref="Written"/>, as memory that is valid until the next write or clear.</summary>
@@ -527,7 +531,8 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>
-    /// Drops the reply and mutes the writer. The write in progress still gets a buffer, because its caller expects one.
+    /// Drops the reply and mutes the writer. The write in progress still gets a buffer, because its caller cannot
+    /// handle a failure.
     /// </summary>
     private void Drop()
     {

@@ -26,7 +26,7 @@ internal static class ShortDouble
     }
 
     /// <summary>
-    /// Finds the shortest digits, without leading or trailing zeros, and returns the power of ten of the last.
+    /// Finds the shortest digits, without leading or trailing zeros, and returns the power of ten of the last digit.
     /// </summary>
     private static int Split(double value, ref Span<byte> digits)
     {

@@ -2,9 +2,9 @@ namespace Redis.Server;
 
 /// <summary>The clock from which a leader takes the timestamps of entries.</summary>
 /// <remarks>
-/// Cluster time never decreases. After a leader whose wall clock was ahead, or after this node's was set back, it would
-/// therefore stall until the wall clock has caught up, and nothing would expire or time out. Instead it advances at
-/// half speed until then.
+/// Cluster time never decreases, so it can be ahead of this leader's wall clock: an earlier leader's clock was ahead,
+/// or this node's clock was set back. If cluster time then stalled until the wall clock caught up, no key would expire
+/// and no command would time out. Instead, cluster time advances at half speed until the wall clock reaches it.
 /// </remarks>
 /// <param name="wallClock">Unix milliseconds; may jump.</param>
 /// <param name="elapsed">Monotonic milliseconds.</param>
@@ -12,7 +12,7 @@ internal sealed class ClusterClock(Func<long> wallClock, Func<long> elapsed)
 {
     private volatile Mark? _ahead;
 
-    /// <summary>The timestamp for a new entry. Any thread.</summary>
+    /// <summary>The timestamp for a new entry. Thread-safe.</summary>
     public long Now
     {
         get
@@ -29,7 +29,7 @@ internal sealed class ClusterClock(Func<long> wallClock, Func<long> elapsed)
             _ahead = new Mark(clusterTime, elapsed());
     }
 
-    /// <summary>Called periodically on a follower, which forgets any lead over its wall clock.</summary>
+    /// <summary>Called periodically on a follower. Resets this clock to the wall clock.</summary>
     public void Follow() => _ahead = null;
 
     private sealed record Mark(long Time, long At);

@@ -29,7 +29,9 @@ internal sealed class CoreOptions(ServerOptions options)
     }
 
     /// <summary>
-    /// Refuses changes that would break lease reads. A lease relies on what every voter has promised since its start.
+    /// Returns an error for a change of options that would break lease reads, otherwise null. A lease is safe only
+    /// because every voter refuses to elect another leader for one election timeout after it has heard from the current
+    /// leader. So neither the lease mode nor that timeout may change while the node runs.
     /// </summary>
     public string? CheckLease(IReadOnlyList<Option> changed) =>
         (options.Raft.QuorumReads == QuorumReads.Lease) != _leaseReads

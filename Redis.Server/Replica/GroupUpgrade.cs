@@ -11,23 +11,24 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     private int _proposed;
 
     /// <summary>
-    /// The group version. On the leader it includes a proposed increase, because later entries follow that in every
-    /// log.
+    /// The group version. On the leader it includes an increase that is proposed but not yet applied, because every
+    /// member applies the increase before any entry that this leader appends later.
     /// </summary>
     public int Version => Math.Max(context.Version, Volatile.Read(ref _proposed));
 
     /// <summary>
-    /// The version as of the last applied entry. An entry that older members cannot skip must check this one: it may be
-    /// proposed again to another leader, whose log lacks the increase.
+    /// The version as of the last applied entry. An entry that older members cannot skip must be checked against this
+    /// version instead of <see cref="Version"/>: the entry may be proposed again to another leader, whose log lacks the
+    /// increase.
     /// </summary>
     public int AppliedVersion => context.Version;
 
-    /// <summary>Whether a member is known not to support the newest version. Any thread.</summary>
+    /// <summary>Whether a member is known not to support the newest version. Thread-safe.</summary>
     public bool IsHeldBack =>
         Version < GroupVersion.Newest
             && mesh.Links.Any(static link => link.Version is >= GroupVersion.Oldest and < GroupVersion.Newest);
 
-    /// <summary>Proposes an increase if all members support one. Any thread.</summary>
+    /// <summary>Proposes an increase if all members support one. Thread-safe.</summary>
     public void ProposeIfDue()
     {
         if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)

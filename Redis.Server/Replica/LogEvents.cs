@@ -31,8 +31,8 @@ internal sealed class LogEvents(
         application.Post(() => meter.Latency.Add("aof-fsync-always", milliseconds));
 
     /// <summary>
-    /// Ends the process after a write to the log has failed. It first waits up to an election timeout for a new leader,
-    /// because a node that has just stepped down helps to elect one.
+    /// Ends the process after a write to the log has failed. The node first stays up until a leader is known, for at
+    /// most an election timeout, because after stepping down it can still help to elect its successor.
     /// </summary>
     public void OnFailed(Exception exception)
     {

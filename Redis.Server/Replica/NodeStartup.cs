@@ -26,8 +26,8 @@ internal sealed class NodeStartup(
     public LoadingProgress Loading => loading.Progress;
 
     /// <summary>
-    /// Opens the data directory. If it is a member's, recovery begins in the background: clients get LOADING meanwhile,
-    /// and an error fails the node.
+    /// Opens the data directory. If the directory belongs to a cluster member, recovery begins in the background:
+    /// clients get LOADING meanwhile, and an error fails the node.
     /// </summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
@@ -47,7 +47,7 @@ internal sealed class NodeStartup(
 
     /// <summary>
     /// Bootstraps a cluster of this node alone. Data that a Redis or another cluster has left in the directory is
-    /// imported, and is in the first snapshot before any node can join. Called on the apply thread.
+    /// imported, and is saved in the first snapshot before any node can join. Called on the apply thread.
     /// </summary>
     /// <returns>The cluster's id, once the bootstrap is durable.</returns>
     public async Task<string> InitAsync(string? clusterId)
@@ -73,7 +73,7 @@ internal sealed class NodeStartup(
         }
     }
 
-    /// <summary>Starts as the member that the leader has added for this node.</summary>
+    /// <summary>Starts Raft after a JOIN, with the node id that the leader has assigned to this node.</summary>
     public void BecomeMember(string clusterId, int nodeId)
     {
         if (Files!.Snapshots.SetAside("before-join") is { } aside)

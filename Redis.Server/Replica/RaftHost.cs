@@ -6,8 +6,8 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server;
 
 /// <summary>
-/// Connects the Redis state machine to a <see cref="RaftReplica"/>: it creates the parts between them, and does their
-/// periodic work.
+/// Connects the Redis state machine to a <see cref="RaftReplica"/>: creates the components that link the two, and runs
+/// the periodic work of those components.
 /// </summary>
 internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IPeerHost, IDisposable
 {
@@ -46,8 +46,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         Pause = new ElectionPause(options.Raft);
-        RdbLoader loading = new(context, ApplyLoop, options, _logger);
-        SnapshotFormat = new RdbSnapshots(ApplyLoop, loading, Admission, Pause, Self, context, options);
+        RdbLoader loader = new(context, ApplyLoop, options, _logger);
+        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Admission, Pause, Self, context, options);
         ReplicaOptions settings = new()
         {
             ProposalHeader = ProposalIdPayload.Names,
@@ -81,11 +81,11 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         _orphans = new WaiterReconciler(ApplyLoop, Consensus, Self, context, options.Raft, time);
         ApplyLoop.Blocked.Reconciler = _orphans;
         LogEvents = new LogEvents(Consensus, ApplyLoop, Meter, Fail, options, _logger);
-        ClusterBootstrap founding = new(
+        ClusterBootstrap bootstrap = new(
             Consensus, ApplyLoop, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
             Snapshots, options);
         States = new NodeStartup(
-            Consensus, Admission, Self, loading, founding, Membership, LogEvents, _coreOptions, Fail, options, _logger);
+            Consensus, Admission, Self, loader, bootstrap, Membership, LogEvents, _coreOptions, Fail, options, _logger);
         ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
         Replica.Scrubber.Interval = options.Raft.ScrubInterval;
@@ -188,8 +188,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public Task WaitForCapacityAsync()
     {
-        Task room = Consensus.Backpressure.WaitForCapacityAsync();
-        return room.IsCompleted && Router is { } router ? router.WaitForCapacityAsync() : room;
+        Task capacity = Consensus.Backpressure.WaitForCapacityAsync();
+        return capacity.IsCompleted && Router is { } router ? router.WaitForCapacityAsync() : capacity;
     }
 
     /// <summary>
@@ -203,7 +203,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         while (ApplyLoop.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
-        ApplyLoop.Invoke(_context.Replacement.DropCopy); // the rest of it is lost with the other members
+        ApplyLoop.Invoke(_context.Replacement.DropCopy); // an unfinished copy can never be completed
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
@@ -285,7 +285,10 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     DiskBudget IConsensusHost.Disk => Replica.Disk;
 
-    /// <summary>The periodic interval, or less if a key expires or a blocked command times out earlier.</summary>
+    /// <summary>
+    /// How long Raft may wait before its next tick: raft.periodic-interval, or less if a key expires or a blocked
+    /// command times out earlier.
+    /// </summary>
     TimeSpan IConsensusHost.TickInterval => TimeSpan.FromMilliseconds(
         Math.Clamp(ApplyLoop.NextDueTime - _time.Now + 1, 0, (long)_options.Raft.PeriodicInterval.TotalMilliseconds));
 

@@ -2,14 +2,17 @@ using System.Text;
 
 namespace Redis.Server;
 
-/// <summary>Computes the digests that the members compare, in slices on the apply loop.</summary>
+/// <summary>
+/// Computes the hash of the replicated state that members compare to detect divergence. The work runs in short slices
+/// on the apply loop.
+/// </summary>
 internal sealed class ServerDigests(ServerApplyLoop application, CommandContext context, RaftSection options)
     : IDigestSource
 {
     // About a quarter of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 96 * 1024;
 
-    // Another release may hold the same data in another form.
+    // Digests are comparable only within one release, because another release may represent the same data differently.
     private static readonly long Version = (long)SipHash.Hash(Encoding.UTF8.GetBytes(ServerVersion.Text));
 
     private DigestView? _view;

@@ -4,21 +4,25 @@ namespace Redis.Server;
 
 /// <summary>
 /// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike. The
-/// leader proposes its own values, which take effect at that entry. A new leader with other values proposes those.
+/// leader proposes its own values, which take effect at that entry. A new leader whose values differ from the group's
+/// proposes its own values in turn.
 /// </summary>
 internal sealed class SharedOptions(ServerOptions options, CommandContext context, Consensus consensus)
 {
     private DataOptions? _proposed;
     private volatile DataOptions _overrides = new();
 
-    /// <summary>Changes settings that have no option in redis.conf. They hold while this node leads.</summary>
+    /// <summary>
+    /// Changes settings that have no option in redis.conf. The changes apply to the group while this node is the
+    /// leader.
+    /// </summary>
     public void Override(Func<DataOptions, DataOptions> change)
     {
         _overrides = change(_overrides);
         ProposeIfChanged();
     }
 
-    /// <summary>On the leader: proposes this node's options if they differ from the group's. Any thread.</summary>
+    /// <summary>On the leader: proposes this node's options if they differ from the group's. Thread-safe.</summary>
     public void ProposeIfChanged()
     {
         if (consensus.State.Role != RaftRole.Leader)

@@ -98,7 +98,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     public void Connected(int from, string address)
     {
         // This is recorded even before Raft has started. The leader may connect before this node's JOIN has finished,
-        // and introduces itself only once.
+        // and sends its address only in that handshake.
         _tracing.Write(RaftTrace.Connection, $"node {from} at {address} has connected");
         Replica.Synchronize(() => _mesh.AddInbound(from, address));
     }
@@ -130,7 +130,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         || (_host.SupportsProposalIds && Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: true));
 
     /// <summary>
-    /// Like <see cref="ProposeViaLeader"/>, but without a leader the entry waits for one, ahead of later writes.
+    /// Like <see cref="ProposeViaLeader"/>, but if there is no leader, the entry is queued until one is elected, and
+    /// stays ahead of later writes.
     /// </summary>
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => _host.SupportsProposalIds
         ? Replica.TryPropose(payload, new Proposer(null, 0, done), needsLeader: false) : ProposeAsLeader(payload, done);
@@ -158,7 +159,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     /// <summary>
     /// On the leader, proposes an empty entry to advance cluster time when a key has expired or a blocked command has
-    /// timed out. One is in flight at a time.
+    /// timed out. At most one such entry is in flight.
     /// </summary>
     public void TickIfDue()
     {
@@ -194,7 +195,10 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     bool IReplicaHost<Proposer>.SurvivesLeaderChange(in Proposer waiter) =>
         waiter.SurvivesLeaderChange || (waiter.Stream is not null && _host.ForwardsRequests);
 
-    /// <summary>A blocking command whose client has left would take an element that was pushed after that.</summary>
+    /// <summary>
+    /// Withdraws a blocking command whose client has disconnected. The command would otherwise pop an element that was
+    /// pushed after the disconnection, and the element would be lost.
+    /// </summary>
     bool IReplicaHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
         waiter is { Stream.IsGone: true, Request.MayBlock: true };
 
@@ -246,10 +250,14 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         StateChanged?.Invoke(change);
     }
 
-    /// <summary>Removes the waiters of members that are not connected, because their clients are gone.</summary>
+    /// <summary>
+    /// Cancels the blocked commands that came from members which are not connected, because their clients are presumed
+    /// gone.
+    /// </summary>
     void IReplicaHost.OnBecameLeader(RaftServer server)
     {
-        // The last entry is this leader's first one. Any other unapplied entry may hold a blocking command.
+        // Skip this if no command can be blocked. The last entry is the no-op of this leader's term, but any other
+        // unapplied entry may hold a blocking command.
         if (_application.WaiterCount == 0 && _application.AppliedIndex >= server.Cursors.Last - 1)
             return;
 
@@ -268,8 +276,9 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     void IReplicaHost.Fail(Exception exception) => _host.Fail(exception);
 
     /// <summary>
-    /// Holds requests back until this node has applied what is committed. Until then its group version and users are
-    /// out of date. If no leader is found in time, this is repeated when there is one.
+    /// Holds requests back until this node has applied what is committed. Until then the node's group version and users
+    /// are out of date. If no leader is found in time, requests are released, and the catch-up starts again once a
+    /// leader is known.
     /// </summary>
     private void CatchUpAfterStart() => ReadBarrierAcrossElections(isCaughtUp =>
     {
@@ -281,7 +290,10 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
             _pause.EndCatchUp();
     });
 
-    /// <summary>A group that has opened files of release 0.1.0 can forward writes once its version has risen.</summary>
+    /// <summary>
+    /// Releases the requests held since startup, once the group version supports forwarding. A group that started from
+    /// files of release 0.1.0 can forward writes only after its version has been raised.
+    /// </summary>
     private void EndStartPauseIfDue()
     {
         if (_awaitsGroupVersion && _host.SupportsProposalIds)

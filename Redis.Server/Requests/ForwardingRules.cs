@@ -4,8 +4,9 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Gives forwarded and queued writes the same checks as the leader's own: <see cref="WriteAdmission"/>, and
-/// <see cref="LegacyWatchCheck"/> for a transaction whose entry does not carry its watched keys.
+/// Subjects forwarded and queued writes to the same checks as the writes of the leader's own clients:
+/// <see cref="WriteAdmission"/>, and <see cref="LegacyWatchCheck"/> for a transaction whose log entry does not include
+/// its watched keys.
 /// </summary>
 internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmission writeAdmission)
     : IProposalAdmission<Proposer>

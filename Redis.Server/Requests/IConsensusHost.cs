@@ -12,16 +12,16 @@ internal interface IConsensusHost
     DiskBudget Disk { get; }
 
     /// <summary>
-    /// Whether the group version supports proposal ids (<see cref="ProposalIdPayload"/>). Any thread.
+    /// Whether the group version supports proposal ids (<see cref="ProposalIdPayload"/>). Thread-safe.
     /// </summary>
     bool SupportsProposalIds { get; }
 
     /// <summary>
-    /// Whether this node forwards its clients' writes when it does not lead (raft.follower-proxy). Any thread.
+    /// Whether this node forwards its clients' writes when it does not lead (raft.follower-proxy). Thread-safe.
     /// </summary>
     bool ForwardsRequests { get; }
 
-    /// <summary>Whether this node's data exceeds maxmemory. Any thread.</summary>
+    /// <summary>Whether this node's data exceeds maxmemory. Thread-safe.</summary>
     bool IsOutOfMemory { get; }
 
     /// <summary>The OOM reply.</summary>

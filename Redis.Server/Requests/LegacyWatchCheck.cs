@@ -4,9 +4,10 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Decides transactions with WATCH while a group has members of release 0.2.0, which do not know
-/// <see cref="ReplicatedWatches"/>. The leader decides before it appends the entry. It cannot know what the unapplied
-/// entries will do, so any that might change a watched key aborts the transaction. Called under the consensus lock.
+/// Decides whether a transaction with WATCH must abort, while a group has members of release 0.2.0, which do not
+/// support <see cref="ReplicatedWatches"/>. The leader decides before it appends the entry. The leader cannot know what
+/// unapplied entries will do, so any such entry that might change a watched key aborts the transaction. Called under
+/// the consensus lock.
 /// </summary>
 internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable table)
 {
@@ -15,8 +16,8 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable
 
     /// <summary>Whether the keys that a client of the leader watches are certainly unchanged.</summary>
     /// <remarks>
-    /// The applied index is read first. Every change up to it has marked the watch set, and later ones are found in the
-    /// log.
+    /// The applied index is read before the watch set, so that no change is missed: every change up to that index has
+    /// already marked the watch set, and later changes are found in the log.
     /// </remarks>
     public bool AreUnchanged(WatchSet watches, RaftServer server, RaftLog log) =>
         IsUntouched(watches, application.AppliedIndex, application.MovingWaiterCount > 0, log)
@@ -39,8 +40,11 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable
 
     /// <summary>Whether no entry after an index can change a watched key.</summary>
     /// <param name="watches">The watched keys.</param>
-    /// <param name="applied">The index up to which they are known to be unchanged.</param>
-    /// <param name="moves">Whether a blocked command, such as BLMOVE, may change a key that no entry names.</param>
+    /// <param name="applied">The index up to which the watched keys are known to be unchanged.</param>
+    /// <param name="moves">
+    /// Whether a blocked command has a destination key, as BLMOVE does. Any entry could wake that command, which would
+    /// then write a key that does not appear in the entry.
+    /// </param>
     /// <param name="log">The leader's log.</param>
     private bool IsUntouched(WatchSet watches, long applied, bool moves, RaftLog log)
     {

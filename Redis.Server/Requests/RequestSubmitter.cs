@@ -13,7 +13,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     WriteAdmission writeAdmission, WriteBackpressure intake, IConsensusHost host, RaftSection options,
     RaftTracing tracing)
 {
-    // Copying this much takes too long for the consensus lock.
+    // A payload of this size or more is copied before the consensus lock is taken, because the copy is slow.
     private const int LargePayload = 1024 * 1024;
 
     private static readonly int ProposalIdSize = ProposalIdPayload.Names.Size;
@@ -45,8 +45,9 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     }
 
     /// <summary>
-    /// Whether a new leader has applied what was committed before its term, or a follower the log that it started with.
-    /// Until then even a read that may be stale would miss keys that were written long ago. Under the consensus lock.
+    /// Whether a new leader has applied what was committed before its term, or a follower has applied the log that it
+    /// had at startup. Until then not even stale reads are served, because they would miss keys that were written long
+    /// ago. Called under the consensus lock.
     /// </summary>
     public bool HasAppliedRecoveredLog(RaftServer server)
     {
@@ -62,7 +63,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     {
         if (write.Watches is { Count: > 0 } watches && host.AppliedGroupVersion >= GroupVersion.ReplicatedWatches)
         {
-            // The index is read before Propose looks for changes, so that none up to it can be missed.
+            // The applied index is read before Propose checks the watch set, so that no change up to that index can be
+            // missed.
             write.Header = [.. WatchedPayload.Header(watches, application.AppliedIndex), .. write.Header ?? []];
             write.CarriesWatches = true;
         }
@@ -81,10 +83,12 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         tracing.Write(
             RaftTrace.Generic, $"{stream.StagedCount} requests of {stream.Address}, reads {hasRead}, writes {hasWrite}, refused {plan.WriteRefusal is not null}");
 
-        // Before the writes of the batch, because Raft confirms a read before it applies any entry proposed later.
+        // The read index is requested before the batch's writes are proposed. Raft confirms a read before it applies
+        // any entry proposed later, so a read never sees a write that follows it in the batch.
         bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(stream, server!);
 
-        // A leader without peers confirms at once, and the apply thread may learn that before the reads are published.
+        // A leader without peers confirms the read at once, possibly before stream.Publish below has handed the
+        // requests to the apply thread. The apply thread must then be told again to advance the stream.
         bool needsAdvance =
             needsReadIndex && replica.RequestRead(new Proposer(stream, stream.LastStaged, IsRead: true));
         for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
@@ -111,7 +115,9 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
             application.Add(Work.Advance(stream));
     }
 
-    /// <summary>Decides by this node's state what becomes of a batch's reads and writes.</summary>
+    /// <summary>
+    /// Decides from this node's state whether a batch's reads and writes are served here, forwarded or refused.
+    /// </summary>
     private Plan PlanFor(RequestStream stream, RaftServer? server)
     {
         bool leads = server is { Role: RaftRole.Leader } && admission.State == NodeState.Up;
@@ -134,7 +140,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
 
     private bool MayForward(RequestStream stream, RaftServer server)
     {
-        // A request that passed the gate just before a snapshot began to load is treated like those before it.
+        // A request may have been admitted just before this node began to load a snapshot. It is still forwarded, like
+        // the client's earlier requests, instead of being refused with LOADING.
         bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsOn);
         return isUp && (server.Leader != 0 || replica.ExpectsLeader)
             && (host.ForwardsRequests || (host.SupportsProposalIds && OnlyPublishes(stream)));
@@ -145,7 +152,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         && (pause.IsOn || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));
 
     /// <summary>
-    /// PUBLISH is forwarded even with raft.follower-proxy no: some clients publish where they subscribe.
+    /// Whether the batch's reads and writes are all PUBLISH commands. These are forwarded even if raft.follower-proxy
+    /// is off, because some clients send PUBLISH to the node on which they subscribe.
     /// </summary>
     private static bool OnlyPublishes(RequestStream stream)
     {
@@ -174,12 +182,12 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     }
 
     /// <summary>
-    /// Appends, forwards or refuses a write. Raft reports no outcome before the end of this step, by when the request
-    /// is published.
+    /// Appends, forwards or refuses a write. Raft reports the outcome only after the current step, and by then the
+    /// request has been handed to the apply thread.
     /// </summary>
     private void Propose(RequestStream stream, ClientRequest write, RaftServer server, bool forwards)
     {
-        // A new leader's writes must not overtake those that it had forwarded to the old one.
+        // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
         byte[]? refusal = write.Watches is { AbortsExec: true } ? stream.NullReply
             : intake.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
@@ -211,7 +219,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
 
     private ProposeResult Append(RequestStream stream, ClientRequest write)
     {
-        // The proposal id tells all nodes whose client a waiter belongs to.
+        // A blocking command carries a proposal id, so that every node knows to which node the blocked client is
+        // connected.
         ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && host.SupportsProposalIds);
         ProposeResult result = replica.Append(payload, new Proposer(stream, write.Number), out EntryId entry);
         if (result == ProposeResult.Accepted)
@@ -258,6 +267,6 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
 
     /// <param name="WriteRefusal">The error reply to the writes; null if they are proposed.</param>
     /// <param name="ReadRefusal">The error reply to the reads; null if they run here.</param>
-    /// <param name="Forwards">Whether another node leads.</param>
+    /// <param name="Forwards">Whether the requests are forwarded, because this node is not the leader.</param>
     private readonly record struct Plan(byte[]? WriteRefusal, byte[]? ReadRefusal, bool Forwards);
 }

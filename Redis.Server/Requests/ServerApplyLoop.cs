@@ -7,7 +7,7 @@ namespace Redis.Server;
 /// <summary>What the apply loop reports to its node, on the apply thread.</summary>
 internal interface IApplyLoopHost : IRequestHost
 {
-    /// <summary>A batch has applied entries.</summary>
+    /// <summary>Called after a batch of work in which entries were applied.</summary>
     void OnApplied();
 
     void OnConfigurationApplied(ClusterConfiguration configuration);
@@ -44,7 +44,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
     public ScriptAnswers ScriptAnswers { get; }
 
-    /// <summary>raft.log-delay-apply: a sleep before each entry. Any thread.</summary>
+    /// <summary>raft.log-delay-apply: a sleep before each entry. Thread-safe.</summary>
     public TimeSpan ApplyDelay { get; set; }
 
     public int BlockedClients => Blocked.Count;
@@ -52,15 +52,17 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
 
     /// <summary>
-    /// The cluster time at which a key expires or a blocked command times out next; long.MaxValue if none does. Any
-    /// thread.
+    /// The cluster time at which a key expires or a blocked command times out next; long.MaxValue if none does.
+    /// Thread-safe.
     /// </summary>
     public long NextDueTime => Volatile.Read(ref _nextDue);
 
-    /// <summary>The blocked commands of all nodes. Any thread.</summary>
+    /// <summary>The number of blocked commands of all nodes. Thread-safe.</summary>
     public int WaiterCount => _context.Databases.Blocked.Count;
 
-    /// <summary>The blocked commands that will change another key than the one they wait for. Any thread.</summary>
+    /// <summary>
+    /// The number of blocked commands that will write a second key when they are woken, as BLMOVE does. Thread-safe.
+    /// </summary>
     public int MovingWaiterCount => _context.Databases.Blocked.SecondKeyWriters;
 
     public void Add(in Work work)
@@ -79,7 +81,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     public void Complete(RequestStream stream, Action<RespWriter> write) =>
         Post(() => _responder.Complete(stream, write));
 
-    /// <summary>Runs an action after the replies that the running work writes or posts have been sent.</summary>
+    /// <summary>
+    /// Runs an action once the replies of the current work item, including replies that it posts, have been sent.
+    /// </summary>
     public void AfterReplies(Action action) => Post(() => Post(() =>
     {
         _responder.Flush();
@@ -190,7 +194,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         }
     }
 
-    /// <summary>Returns false, without applying it, if the entry is too slow for a network thread.</summary>
+    /// <summary>
+    /// Applies an entry. Returns false, without applying it, if the loop runs inline on a network thread and the entry
+    /// is too slow for that thread.
+    /// </summary>
     private bool TryApply(in Work work, bool isInline)
     {
         if (ScriptAnswers.IsStale)
@@ -243,7 +250,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         return true;
     }
 
-    /// <summary>A leader's first entry, or a change of members.</summary>
+    /// <summary>Applies an entry of Raft itself: a new leader's no-op, or a configuration change.</summary>
     private void ApplyRaftEntry(in LogEntry entry)
     {
         _runner.Observe(entry);
@@ -255,12 +262,17 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         }
     }
 
-    /// <summary>Sends the reply to the write that was just applied, unless it has to wait for something more.</summary>
+    /// <summary>
+    /// Sends the reply to the write that was just applied, unless the write is proposed again, blocks or is redirected,
+    /// or its reply must be delayed.
+    /// </summary>
     private void Answer(RequestStream stream, ClientRequest write, in LogEntry entry)
     {
         if (_runner.IsUndecided)
         {
-            // This node has tracked the watched keys up to this entry, and all nodes do from here on.
+            // The replicas could not decide whether the watched keys had changed. This node has tracked the keys up to
+            // this entry, and all nodes track them from this entry on. So unless this node has seen a change, a second
+            // attempt can be decided.
             write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {
@@ -286,7 +298,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             _responder.EndReply(stream, write);
     }
 
-    /// <summary>Drops an entry that the snapshot which is about to replace the state contains.</summary>
+    /// <summary>Skips an entry, because a snapshot that includes the entry is about to replace the state.</summary>
     private static void Skip(in Work work)
     {
         PayloadBlock.Release(work.Entry.Payload);

@@ -4,18 +4,19 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Reconciles the waiters in the replicated state with the clients that wait for them. A waiter without a client would
-/// take the next element, which would be lost. Any proposal can fail, so a waiter's removal is proposed for as long as
-/// the state has it. Apply thread only, except for <see cref="OnTick"/>.
+/// Removes waiters whose clients are gone. A waiter is a blocked command, such as BLPOP, in the replicated state.
+/// Without a client it would pop the next element, and the element would be lost. Any proposal can fail, so the removal
+/// is proposed again for as long as the waiter exists. Apply thread only, except for <see cref="OnTick"/>.
 /// </summary>
 /// <remarks>
-/// Each node removes its own waiters, including those of its earlier sessions, and confirms the rest after an election
-/// (<see cref="BlockingCommands.BeginTerm"/>). The leader removes those of nodes that do not answer.
+/// Each node removes the waiters of its own clients, including waiters from before its last restart. An election
+/// suspends waiters (<see cref="BlockingCommands.BeginTerm"/>) until their node confirms that their clients are still
+/// connected. The leader removes the waiters of nodes that do not answer.
 /// </remarks>
 internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus consensus, NodeIdentity self,
     CommandContext context, RaftSection options, TimeProvider time) : IWaiterReconciler
 {
-    // Milliseconds.
+    // The time between two checks, in milliseconds.
     private const int Interval = 500;
 
     private readonly HashSet<EntryPosition> _beingRemoved = [];
@@ -72,7 +73,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
         {
             _beingRemoved.Remove(waiter);
             if (_hasSuspendedOrphans && _beingRemoved.Count == 0 && fate == ProposalFate.Committed)
-                ReconcileSoon(); // the confirmation of the other waiters has waited for this
+                ReconcileSoon(); // the remaining waiters can now be confirmed
         }
     }
 
@@ -116,8 +117,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
     }
 
     /// <summary>
-    /// Only an entry ends a wait. Clients get an error, and can try another node, when this one has had no leader for
-    /// raft.proxy-response-timeout, or their own timeout passed that long ago.
+    /// Only a log entry can end a blocked command, so without a working leader clients would wait forever. A client
+    /// gets an error instead, and can try another node, if this node has had no leader for raft.proxy-response-timeout,
+    /// or if the command's own timeout is overdue by that long.
     /// </summary>
     private void AbandonStalledWaits(bool isCutOff)
     {
@@ -140,7 +142,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
     }
 
     /// <summary>
-    /// The leader notices a closed connection at once. This finds the other failures, such as a loss of power.
+    /// On the leader, removes the waiters of nodes that have been silent for an election timeout. This covers failures
+    /// that do not close the connection, such as a power loss.
     /// </summary>
     private void RemoveWaitersOfSilentNodes()
     {

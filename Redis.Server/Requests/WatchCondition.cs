@@ -6,11 +6,16 @@ namespace Redis.Server;
 /// The watched keys that a follower forwards with a transaction, for the leader's <see cref="LegacyWatchCheck"/>.
 /// </summary>
 /// <param name="Applied">The follower's applied index, up to which the keys are unchanged.</param>
-/// <param name="Moves">Whether a blocked command could then change a key that no entry names.</param>
+/// <param name="Moves">
+/// Whether, at that index, a blocked command had a destination key, as BLMOVE does. Any later entry could wake that
+/// command, which would then write a key that does not appear in the entry.
+/// </param>
 /// <param name="Watches">The watched keys.</param>
 internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches) : IProposalCondition
 {
-    /// <summary>A condition that always fails, because no log reaches back to its index.</summary>
+    /// <summary>
+    /// A condition that always fails, because its applied index (-1) precedes the start of every log.
+    /// </summary>
     public static WatchCondition Unmet { get; } = new(Applied: -1, Moves: false, new WatchSet());
 
     /// <summary>The encoded length: Applied, Moves, the earliest expiry, and each database with its keys.</summary>
@@ -51,9 +56,9 @@ internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches
         int databases = reader.Count(4 + 1 + 4);
         for (int i = 0; i < databases; i++)
         {
-            (int database, bool sawAny, int keys) = (reader.Int(), reader.Byte() != 0, reader.Count(4));
+            (int database, bool anyExisted, int keys) = (reader.Int(), reader.Byte() != 0, reader.Count(4));
             for (int key = 0; key < keys; key++)
-                watches.Add(database, reader.Take(reader.Int()), sawAny, expiry);
+                watches.Add(database, reader.Take(reader.Int()), anyExisted, expiry);
         }
 
         length = bytes.Length - reader.Remaining;

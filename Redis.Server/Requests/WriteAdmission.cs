@@ -5,7 +5,7 @@ namespace Redis.Server;
 
 /// <summary>
 /// The leader's check of disk space and memory, right before a write enters the log. It is the same for the leader's
-/// own clients and for forwarded, queued and re-proposed writes; Raft checks the size. Under the consensus lock.
+/// own clients and for forwarded, queued and re-proposed writes; Raft checks the size. Called under the consensus lock.
 /// </summary>
 internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
 {
@@ -16,7 +16,7 @@ internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
     private readonly PayloadCommands _commands = new(table);
 
     /// <summary>The error reply to a write that <see cref="Check"/> has refused.</summary>
-    /// <param name="command">What is refused; null: a transaction.</param>
+    /// <param name="command">The refused command; null for a transaction.</param>
     /// <param name="reason">The result of the check.</param>
     public byte[] ReplyTo(Command? command, ProposalRefusal reason)
     {
@@ -38,7 +38,8 @@ internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
         || (host.Disk.HasSpaceForChanges(payload.Length) && !MayAddData(payload));
 
     /// <summary>
-    /// Scripts and requests with a token are exempt, because their entries carry an out-of-memory flag.
+    /// Whether the write must be refused above maxmemory. Scripts and RAFT.ONCE requests are exempt: their entries
+    /// carry an out-of-memory flag, which is checked when they are applied.
     /// </summary>
     private bool NeedsMemory(ReadOnlySpan<byte> payload) =>
         _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand)

@@ -13,7 +13,10 @@ internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapsh
             extras.Add(Field, proposals.Encode());
     }
 
-    /// <summary>Left out: snapshots of release 0.2.0 hold fewer sessions, so upgraded members may differ.</summary>
+    /// <summary>
+    /// Adds nothing to the digest that members compare. Snapshots of release 0.2.0 hold fewer sessions, so this state
+    /// may legitimately differ between upgraded members.
+    /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {
     }

@@ -59,11 +59,11 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applicat
         }
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
-            bool isWhole = IsUndamaged(store, exception);
+            bool isUndamaged = IsUndamaged(store, exception);
             throw mayImport && fields is null
-                ? isWhole ? SnapshotRefusedException.OfUnsupported(store.Path, exception)
+                ? isUndamaged ? SnapshotRefusedException.OfUnsupported(store.Path, exception)
                     : SnapshotRefusedException.OfDamagedCopy(store.Path, exception)
-                : isWhole ? SnapshotRefusedException.OfNewerVersion(store.Path, exception)
+                : isUndamaged ? SnapshotRefusedException.OfNewerVersion(store.Path, exception)
                     : new SnapshotDamagedException(store.Path, exception);
         }
     }
@@ -96,7 +96,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applicat
         return reader.Offset;
     }
 
-    /// <summary>Lets modules load another server's files. A snapshot that this server wrote always wins.</summary>
+    /// <summary>
+    /// Lets modules load another server's files. Does nothing if the directory has a snapshot that this server wrote.
+    /// </summary>
     private bool TryLoadInitialData(SnapshotStore store)
     {
         if (store.Exists && IsOwnSnapshot(store))
@@ -172,8 +174,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applicat
     }
 
     /// <summary>
-    /// Whether a file that cannot be loaded is undamaged, so that it comes from a newer version. The checksum decides.
-    /// For a file without one (rdbchecksum no), the kind of error does.
+    /// Whether a file that cannot be loaded is undamaged, which means that its format is unsupported. The checksum
+    /// decides. If the file has no checksum (rdbchecksum no), the type of the exception decides.
     /// </summary>
     private static bool IsUndamaged(SnapshotStore store, Exception found)
     {

@@ -6,7 +6,7 @@ namespace Redis.Server;
 /// <summary>
 /// Writes and reads the server's snapshots, which are RDB files, while the node keeps serving. The keyspace is
 /// serialized in slices on the apply loop, and a background thread writes the file. <see cref="SnapshotManager"/>
-/// decides when.
+/// decides when a snapshot is taken.
 /// </summary>
 internal sealed class RdbSnapshots(
     ServerApplyLoop application, RdbLoader loading, Admission admission, ElectionPause pause, NodeIdentity self,
@@ -16,8 +16,9 @@ internal sealed class RdbSnapshots(
     private const int SliceBytes = 64 * 1024;
 
     /// <summary>
-    /// Every snapshot holds the stored replies to requests with a token, whose number grows with the request rate. With
-    /// a fixed limit, the cost of snapshots for each request would grow with that rate too.
+    /// The log size that triggers a snapshot. It grows with the stored RAFT.ONCE replies, which every snapshot holds
+    /// and whose number grows with the request rate. With a fixed limit, the snapshot cost per request would grow with
+    /// that rate too.
     /// </summary>
     public long MaxLogBytes =>
         long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
@@ -26,7 +27,10 @@ internal sealed class RdbSnapshots(
 
     public AppliedProposals Proposals => context.Proposals;
 
-    /// <summary>The chunks of a copy exist only in the log, which must be kept until the copy is complete.</summary>
+    /// <summary>
+    /// Why no snapshot may be taken now, or null. While a replacement data set is being copied into the cluster, its
+    /// chunks exist only in the log, so the log must not be compacted.
+    /// </summary>
     public string? Obstacle => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
         : context.Replacement.Copy is not null ? "the cluster is copying data that replace its own"
         : null;
@@ -56,7 +60,10 @@ internal sealed class RdbSnapshots(
 
     public void OnLoaded(RaftSnapshot snapshot) => application.OnSnapshotInstalled(snapshot);
 
-    /// <summary>The answer that a script waits for may be covered by the snapshot, and never arrive.</summary>
+    /// <summary>
+    /// Stops a script from waiting for the log entry with the result of a node-local command. The received snapshot may
+    /// cover that entry, which would then never arrive.
+    /// </summary>
     public void OnReceived() => application.ScriptAnswers.Abandon();
 
     public void OnInstallStarted()

@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// A snapshot file cannot be loaded, for another reason than this node's disk. The message names the cause and the
-/// remedy.
+/// A snapshot file cannot be loaded, and the cause is not a fault of this node's disk. The message names the cause and
+/// the remedy.
 /// </summary>
 internal sealed class SnapshotRefusedException(string file, string what, string advice, Exception cause)
     : StorageException($"'{file}' {what}: {cause.Message}. Nothing was changed. {advice}", cause)

@@ -16,10 +16,13 @@ internal sealed class SnapshotSink : ISnapshotSink
     private bool _isComplete;
     private bool _isAborted;
 
-    /// <param name="capacity">The queued bytes from which <see cref="IsFull"/> asks the serializer to pause.</param>
+    /// <param name="capacity">The number of queued bytes at which <see cref="IsFull"/> becomes true.</param>
     public SnapshotSink(long capacity = 8 << 20) => _capacity = capacity;
 
-    /// <summary>Whether the serializer should pause. It may still add values that are about to change.</summary>
+    /// <summary>
+    /// Whether the serializer should pause. Even then it may add values, which must be saved before a write changes
+    /// them.
+    /// </summary>
     public bool IsFull
     {
         get

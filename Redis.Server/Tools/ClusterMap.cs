@@ -48,7 +48,9 @@ internal static class ClusterMap
 
     /// <summary>Returns all groups, ordered by id. A group without slots is omitted if it does not reply.</summary>
     /// <param name="access">The credentials for all nodes.</param>
-    /// <param name="known">Seed addresses for each of one or more groups, which need not be linked yet.</param>
+    /// <param name="known">
+    /// One list of node addresses per group. The groups need not be linked to each other yet.
+    /// </param>
     /// <exception cref="IOException">A group has no leader, or its nodes do not reply.</exception>
     public static IReadOnlyList<MappedGroup> Ask(NodeAccess access,
         params IReadOnlyList<IReadOnlyList<string>> known)

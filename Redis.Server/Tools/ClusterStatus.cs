@@ -122,7 +122,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 
     /// <summary>
     /// The id of the leader in the highest term, or 0. A partitioned leader of an earlier term may still claim to lead.
-    /// If the leader is unreachable from here, as behind a forwarded port, the seed node's report counts.
+    /// If the leader is unreachable from here, for example because only one node's port is forwarded, the leader id
+    /// reported by the node on the command line is used.
     /// </summary>
     private static long LeaderOf(RaftInfo seed, List<MemberStatus> members)
     {

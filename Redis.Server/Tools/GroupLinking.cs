@@ -23,7 +23,10 @@ internal static class GroupLinking
         }
     }
 
-    /// <summary>LINK fails if the other group has announced itself meanwhile, or is electing a leader.</summary>
+    /// <summary>
+    /// Links the leader's group to another group. LINK fails if the other group has created the link meanwhile, which
+    /// counts as success, or while that group elects a leader, in which case LINK is retried.
+    /// </summary>
     private static void Link(LeaderLink leader, MappedGroup other)
     {
         long start = Stopwatch.GetTimestamp();

@@ -24,7 +24,7 @@ internal interface IIsolatedNode : IDisposable
 
     /// <summary>Forces a configuration of this node alone, applies the whole log, and writes a snapshot.</summary>
     /// <exception cref="Raft.Storage.StorageException">
-    /// The log cannot be applied, or the snapshot not written.
+    /// The log cannot be applied, or the snapshot cannot be written.
     /// </exception>
     Task RecoverAloneAsync();
 

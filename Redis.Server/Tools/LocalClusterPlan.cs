@@ -24,7 +24,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// </summary>
     private IReadOnlyList<string> FullPaths { get; init; } = [];
 
-    /// <summary>Metrics port of the first node; the others follow, as with <see cref="FirstPort"/>. 0: none.</summary>
+    /// <summary>Metrics port of the first node; the other nodes use the following ports. 0 disables metrics.</summary>
     public int MetricsPort { get; init; }
 
     /// <summary>The number of groups that share the slots.</summary>
@@ -201,8 +201,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         try
         {
             using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-            // With SO_REUSEADDR, connections in TIME_WAIT do not count as a listener. On Windows it would ignore
-            // listeners too.
+            // With SO_REUSEADDR, connections in TIME_WAIT do not count as a listener. On Windows the option would let
+            // the probe bind even beside a real listener, so it is not set there.
             probe.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress,
                 !OperatingSystem.IsWindows());
             probe.Bind(new IPEndPoint(IPAddress.Loopback, port));

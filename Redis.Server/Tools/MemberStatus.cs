@@ -23,12 +23,12 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     public static MemberStatus Of(RaftMember member, string clusterId, RaftInfo? answer, string refusal)
     {
         long id = long.Parse(member.Id, CultureInfo.InvariantCulture);
-        string trouble = answer is null ? (refusal.Length > 0 ? refusal : "no answer")
+        string failure = answer is null ? (refusal.Length > 0 ? refusal : "no answer")
             : answer.Field("raft_dbid") is var cluster && cluster.Length == 0 ? "a node without a cluster answers there"
             : cluster != clusterId ? $"a node of another cluster, {cluster}, answers there"
             : answer.NodeId != id ? $"node {answer.NodeId} answers there"
             : "";
-        return new MemberStatus(id, member.Address, member.IsVoting, trouble.Length == 0 ? answer : null, trouble);
+        return new MemberStatus(id, member.Address, member.IsVoting, failure.Length == 0 ? answer : null, failure);
     }
 
     public long? Lag(long lastIndex) =>

@@ -23,7 +23,7 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
 
     public static NodeAccess Plain { get; } = new("", "", null);
 
-    /// <summary>The same settings as connection options, for running another subcommand.</summary>
+    /// <summary>These settings as command-line arguments, to pass to another subcommand.</summary>
     public IReadOnlyList<string> Arguments { get; init; } = [];
 
     /// <summary>Opens an authenticated connection.</summary>

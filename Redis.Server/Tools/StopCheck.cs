@@ -1,14 +1,15 @@
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// status --can-stop: a node must not be stopped while waiting for another voter would avoid an outage.
+/// Decides the result of status --can-stop. Stopping a node is refused only if it would cost the majority now, and
+/// waiting until more voters are ready would avoid that outage.
 /// </summary>
 internal static class StopCheck
 {
     /// <param name="isVoter">Whether the node that is to stop votes.</param>
     /// <param name="others">How many other voters there are.</param>
-    /// <param name="running">How many of those answer.</param>
-    /// <param name="ready">How many of those have caught up with a leader.</param>
+    /// <param name="running">How many of the other voters answer.</param>
+    /// <param name="ready">How many of the other voters have caught up with a leader.</param>
     public static (bool CanStop, string Reason) Decide(bool isVoter, int others, int running, int ready)
     {
         int majority = ((others + 1) / 2) + 1;

@@ -38,7 +38,7 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
     }
 }
 
-/// <summary>The module's parts of a node.</summary>
+/// <summary>Extension members that give access to the sharding module's objects from a node's objects.</summary>
 internal static class ShardingParts
 {
     extension(ServerOptions options)

@@ -18,14 +18,19 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     private EntryId _logBase;
     private bool _isIntact = true;
 
-    /// <summary>Whether a node can start from the directory. A failed check does not stop the others.</summary>
+    /// <summary>
+    /// Whether a node can start from the directory. A failed check does not stop the remaining checks.
+    /// </summary>
     /// <param name="directory">The data directory.</param>
     /// <param name="snapshotName">The node's dbfilename; null to detect it.</param>
     /// <param name="output">Receives the findings.</param>
     public static bool Run(string directory, string? snapshotName, TextWriter output) =>
         new DirectoryCheck(directory, output).Run(snapshotName);
 
-    /// <summary>Guesses dbfilename, which the directory does not record. Copies of a snapshot have a suffix.</summary>
+    /// <summary>
+    /// Guesses dbfilename, which the directory does not record. Files with a suffix after ".rdb" are copies of a
+    /// snapshot, and are ignored.
+    /// </summary>
     public static string FindSnapshot(string directory)
     {
         IReadOnlyList<string> names = Disk.List(directory);

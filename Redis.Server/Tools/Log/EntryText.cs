@@ -77,7 +77,7 @@ internal sealed class EntryText(string command, byte[] text)
 
     private static string LineOf(CommandArgs args)
     {
-        // ACL rules contain password hashes.
+        // The rules of RAFT.SETUSER are not shown, because they contain password hashes.
         int count = Math.Min(args.Count, args.Is(0, "raft.setuser"u8) ? 2 : MaxArguments);
         StringBuilder line = new(Quote(args[0]).ToUpperInvariant());
         for (int i = 1; i < count; i++)
@@ -109,7 +109,7 @@ internal sealed class EntryText(string command, byte[] text)
         {
             if (_parser.Parse(frames, out int length) != ParseStatus.Complete)
             {
-                _parser = new RequestParser { MaxBulkLength = int.MaxValue }; // the old one expects the rest
+                _parser = new RequestParser { MaxBulkLength = int.MaxValue }; // the old parser is mid-request
                 throw new InvalidDataException("The entry does not hold a complete command.");
             }
 

@@ -83,7 +83,9 @@ internal sealed class SubcommandSyntax
         return new(() => values.Value is [.., var last] ? last : null);
     }
 
-    /// <summary>All values of an option. <paramref name="parse"/> rejects one with a FormatException.</summary>
+    /// <summary>
+    /// All values of an option. <paramref name="parse"/> throws FormatException for an invalid value.
+    /// </summary>
     public Lazy<IReadOnlyList<T>> Values<T>(
         string names, string valueName, string description, Func<string, T> parse, bool isRequired = false)
     {
@@ -100,7 +102,9 @@ internal sealed class SubcommandSyntax
         return new(() => [.. (Result.GetValue(option) ?? []).Select(parse)]);
     }
 
-    /// <summary>The positional arguments. <paramref name="parse"/> rejects one with a FormatException.</summary>
+    /// <summary>
+    /// The positional arguments. <paramref name="parse"/> throws FormatException for an invalid argument.
+    /// </summary>
     public Lazy<IReadOnlyList<T>> Positional<T>(
         string name, string description, Func<string, T> parse, int min = 1, int max = 100_000) =>
         AddArgument(name, description, new Cli.ArgumentArity(min, max), text =>

@@ -4,7 +4,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// RAFT.SHARDGROUP MIGRATE slots: finds some keys of migrating slots and moves them, like RAFT.SCAN followed by
-/// MIGRATE. Replies with their number. Once no key is left, it sends the slots' RAFT.ONCE replies and returns 0.
+/// MIGRATE. Replies with the number of keys found. Once no key is left, the command copies the slots' stored RAFT.ONCE
+/// replies to the target group and replies 0.
 /// </summary>
 internal static class SlotMigration
 {
@@ -37,7 +38,10 @@ internal static class SlotMigration
         }
     }
 
-    /// <summary>Finds the next keys. An empty result ends the migration, so it is read after a read barrier.</summary>
+    /// <summary>
+    /// Finds the next keys to move. An empty result ends the migration and must not be stale, so the scan runs after a
+    /// read barrier.
+    /// </summary>
     private static async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(
         ClientServices services, List<(int First, int Last)> ranges)
     {
@@ -70,7 +74,10 @@ internal static class SlotMigration
         }
     }
 
-    /// <summary>The migrating slots in the ranges that have the same target and session as the first one.</summary>
+    /// <summary>
+    /// The migrating slots in the ranges that have the same target group and migration session id as the first such
+    /// slot.
+    /// </summary>
     private static List<(int First, int Last)> Migrating(ShardTable table, List<(int First, int Last)> ranges)
     {
         IEnumerable<int> slots = Enumerable.Range(0, KeySlot.Count)

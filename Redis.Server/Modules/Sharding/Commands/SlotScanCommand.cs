@@ -20,7 +20,7 @@ internal static class SlotScanCommand
         if (!Numbers.TryParseInteger(args[1], out long cursor) || cursor < 0)
             return ShardCommands.Fail(reply, "ERR scan returned unexpected reply type");
 
-        // Operators end a migration when the scan finds no key, so it must be linearizable.
+        // Operators end a migration when the scan finds no key, so the scan must be linearizable.
         ClientServices services = client.Services;
         return ShardCommands.Read(client, reply, answer =>
         {

@@ -6,17 +6,18 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 /// <remarks>
 /// <para>
-/// One group is the coordinator, and its log orders every change. Other groups forward such commands to it. A group
-/// that is ahead of another sends it the missing changes as one entry, so each group holds a prefix of the
-/// coordinator's history. A client is answered only when every group with slots has committed its change.
+/// One group is the coordinator, and its log orders every change. Other groups forward commands that change metadata to
+/// the coordinator. A group that is ahead sends a lagging group the missing changes as one entry, so each group holds a
+/// prefix of the coordinator's history. A client is answered only when every group with slots has committed its change.
 /// </para>
 /// <para>
-/// Therefore any group with slots can take over from a lost coordinator without undoing an acknowledged change. It
-/// begins a new epoch, and its state replaces that of the others. A planned handover is an ordinary change within the
-/// epoch, so a stale coordinator's handover never outranks a takeover.
+/// Therefore any group with slots can take over from a lost coordinator without undoing an acknowledged change. The new
+/// coordinator begins a new epoch, and its metadata replaces the metadata of the other groups. A planned handover is an
+/// ordinary change within the epoch, so a stale coordinator's handover never outranks a takeover.
 /// </para>
 /// <para>
-/// Release 0.2.0 gossips changes with timestamps. A group does the same until all groups have been upgraded.
+/// Release 0.2.0 has no coordinator: its groups gossip changes, and the later timestamp wins. A newer group also
+/// gossips until all groups have been upgraded.
 /// </para>
 /// </remarks>
 internal sealed class Coordination(CommandContext context, ShardState state) : ISnapshotPart
@@ -71,27 +72,30 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         }
     }
 
-    /// <summary>The entry that brings a group from its position to this one.</summary>
+    /// <summary>
+    /// Builds the entry that brings another group from the position in its digest to this group's position.
+    /// </summary>
     public ShardWriter SyncFor(GroupDigest theirs)
     {
-        // A coordinator can only lag if its disks were rolled back. It may have reused versions, so it gets everything.
+        // A coordinator can only lag if its disks were rolled back. It may then have reused version numbers, so it is
+        // sent all items instead of a delta.
         MetadataPosition basis = theirs.Position!.Coordinator == theirs.Group && theirs.Position.IsSameEpoch(_epoch)
             ? theirs.Position with { Version = 0 } : theirs.Position;
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
             .Items(state.Items.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0));
     }
 
-    /// <summary>The first other group has been added to the table.</summary>
+    /// <summary>Called when the first other group has been added to the slot table.</summary>
     public void OnJoined(bool servesSlots)
     {
         IsGossiping = context.Version < GroupVersion.OrderedMetadata;
         state.Items.RecordAll(servesSlots ? context.Now : 0);
     }
 
-    /// <summary>The table has no other group.</summary>
+    /// <summary>Called when the slot table changes and lists no other group.</summary>
     /// <param name="own">This group.</param>
     /// <param name="mayBeStale">
-    /// Whether it may lack acknowledged changes, and must yield to any cluster it joins.
+    /// Whether this group may lack acknowledged changes, so that the metadata of any cluster it joins must win.
     /// </param>
     public void OnAlone(ShardGroup own, bool mayBeStale)
     {
@@ -127,7 +131,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         if (own.Includes(next))
             return "";
 
-        // A group joins another lineage only from the exact position whose items the coordinator has merged.
+        // A delta applies only if this group has reached the delta's basis. A full state from another history (lineage)
+        // applies only if this group is still exactly at the basis: the coordinator has merged this group's items up to
+        // that position, and later changes would be lost.
         bool isDelta = basis.IsSameEpoch(next) && basis.Version > 0;
         if (!next.IsAfter(own) || (isDelta ? !own.Includes(basis) : own.Lineage != next.Lineage && own != basis))
             return Outdated;

@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The versions of a group's shared state: the reply to RAFT.SHARDGROUP KNOWN. Another group compares them with its own
-/// to find what is missing, whatever messages were lost or files were restored.
+/// to find what it must send, which works even after messages were lost or files were restored.
 /// </summary>
 /// <param name="Group">The id of the group.</param>
 internal sealed record GroupDigest(string Group)
@@ -18,7 +18,7 @@ internal sealed record GroupDigest(string Group)
     /// <summary>The version of each slot.</summary>
     public long[] Slots { get; } = new long[KeySlot.Count];
 
-    /// <summary>While the group gossips, the stamp of each user, library and script.</summary>
+    /// <summary>While the group gossips, the timestamp of the last change of each user, library and script.</summary>
     public Dictionary<string, long> Stamps { get; } = [];
 
     /// <summary>Null if the group has a node of release 0.2.0, whose digest ends before this field.</summary>
@@ -30,7 +30,7 @@ internal sealed record GroupDigest(string Group)
 
     public bool ServesSlots { get; init; }
 
-    /// <summary>The groups that serve or import slots according to its table.</summary>
+    /// <summary>The groups that serve or import slots according to this group's slot table.</summary>
     public IReadOnlyList<string> GroupsWithSlots { get; init; } = [];
 
     public static ShardWriter Write(ShardState state, bool hasPosition)
@@ -72,7 +72,7 @@ internal sealed record GroupDigest(string Group)
         };
     });
 
-    /// <summary>Records that the group has received a table.</summary>
+    /// <summary>Updates the digest after the group has acknowledged a slot table.</summary>
     public GroupDigest With(ShardTable table)
     {
         for (int slot = 0; slot < KeySlot.Count; slot++)
@@ -85,7 +85,8 @@ internal sealed record GroupDigest(string Group)
     }
 
     /// <summary>
-    /// Whether this group was restored from the data of another, or of one that the other is known to succeed.
+    /// Whether this group was restored from the data of group <paramref name="id"/>, or from the data of a predecessor
+    /// of that group. <paramref name="known"/> maps old group ids to their successors.
     /// </summary>
     public bool Succeeds(string id, IReadOnlyDictionary<string, string> known) => id != Group && Successors.Any(
         pair => pair.Value == Group && (pair.Key == id || known.GetValueOrDefault(pair.Key) == id));

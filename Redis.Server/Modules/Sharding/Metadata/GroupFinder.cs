@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Finds the leaders of other groups, and adds those groups to the table. Any thread.</summary>
+/// <summary>Finds the leaders of other groups, and adds those groups to the table. Thread-safe.</summary>
 internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, ShardState state,
     ShardProposals proposals)
 {
@@ -10,7 +10,7 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
 
     /// <summary>Sends a request to each address in turn, following redirects, until one succeeds.</summary>
     /// <returns>The reply and its connection, which the caller closes.</returns>
-    /// <exception cref="IOException">All have failed; the message gives the last reason.</exception>
+    /// <exception cref="IOException">Every address has failed; the message gives the last reason.</exception>
     public async Task<(RespClient Client, RespReply Reply)> AskLeaderAsync(IEnumerable<string> addresses,
         ReadOnlyMemory<byte> request, CancellationToken stop = default)
     {
@@ -44,7 +44,8 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
     }
 
     /// <summary>
-    /// Adds the group of a node, in place of the one it was restored from, if any. Returns null or a reason.
+    /// Adds the group of the node at <paramref name="address"/> to the slot table. A group that was restored from a
+    /// listed group's data replaces that group. Returns null on success, or the reason for the failure.
     /// </summary>
     public async Task<string?> LinkAsync(string ownId, string address)
     {
@@ -68,7 +69,8 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
     }
 
     /// <summary>
-    /// Gives a group's place to its restored successor, unless it still answers. Returns null or a reason.
+    /// Replaces a group in the slot table with its restored successor, unless a node of the old group still answers.
+    /// Returns null on success, or the reason for the failure.
     /// </summary>
     public async Task<string?> ReplaceAsync(ShardGroup old, string successor)
     {

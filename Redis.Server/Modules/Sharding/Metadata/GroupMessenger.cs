@@ -6,9 +6,10 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The leader's connection to one other group. It periodically fetches that group's digest, and sends what the group
-/// lacks: the slot table, metadata and published messages. Every send is idempotent, so nothing is lost or duplicated
-/// when either leader changes. The I/O runs on the thread pool; all state belongs to the apply thread.
+/// The leader's connection to one other group. It periodically fetches that group's digest (the versions of its state),
+/// and sends what the group lacks: the slot table, metadata and published messages. Every send is idempotent, so
+/// nothing is lost or duplicated when either leader changes. The I/O runs on the thread pool; all state belongs to the
+/// apply thread.
 /// </summary>
 internal sealed class GroupMessenger(string group, ClientServices services, MetadataService owner, ILogger logger)
     : IDisposable
@@ -29,7 +30,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private long _refreshesDone;
     private long _comparedAt;
 
-    // The value of ShardState.Changes that has been sent completely; -1 after a new digest.
+    // The value of ShardState.Changes up to which all changes have been sent; -1 after a new digest has arrived.
     private long _sentChanges = -1;
     private long _sentMessages;
     private long _gossipedVersion = -1;
@@ -46,7 +47,10 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     /// <summary>Why the connection has failed; empty while it works.</summary>
     public string Failure { get; private set; } = "";
 
-    /// <summary>An unreachable group without slots is not waited for. It catches up before it serves any.</summary>
+    /// <summary>
+    /// Whether replies need not wait for the group, because it is unreachable and has no slots. Such a group catches up
+    /// before it serves a slot.
+    /// </summary>
     public bool IsExempt => Failure.Length > 0 && _state.Table?.Find(group) is not { Ranges.Count: > 0 };
 
     private TimeSpan Interval => owner.IsUrgent ? UrgentInterval : services.Options.Sharding.UpdateInterval;
@@ -80,13 +84,13 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         {
             try
             {
-                (RespClient client, RespReply heard) = await services.Sharding.Finder.AskLeaderAsync(
+                (RespClient client, RespReply deliveredReply) = await services.Sharding.Finder.AskLeaderAsync(
                     _state.Table?.Find(group)?.Nodes.Select(node => node.Address) ?? [],
                     RespClient.Request("RAFT.SHARDGROUP", "HEARD", services.Host.Self.ClusterId), _stop.Token)
                     .ConfigureAwait(false);
                 using RespClient connection = client;
                 using CancellationTokenRegistration closing = _stop.Token.Register(client.Dispose);
-                Task step = await apply.RunAsync(() => OnConnected(heard)).ConfigureAwait(false);
+                Task step = await apply.RunAsync(() => OnConnected(deliveredReply)).ConfigureAwait(false);
                 await step.ConfigureAwait(false);
                 while (!_stop.IsCancellationRequested)
                 {
@@ -108,18 +112,19 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         }
     }
 
-    private Task OnConnected(RespReply heard)
+    private Task OnConnected(RespReply deliveredReply)
     {
-        if (heard.Items is not [var count, _]
+        if (deliveredReply.Items is not [var count, _]
             || !long.TryParse(count.Text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long known))
         {
-            throw new IOException($"unexpected reply: {heard}");
+            throw new IOException($"unexpected reply: {deliveredReply}");
         }
 
         _sentMessages = Math.Max(0, known);
         Refresh();
 
-        // This group's disks were rolled back. Skip the message numbers that the other group would take for duplicates.
+        // If the other group has delivered more messages than this group has published, this group's disks were rolled
+        // back. Skip the message numbers that the other group would take for duplicates.
         return known <= _state.Messages.Latest ? Task.CompletedTask : Proposals.RunAsync(
             new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(known).Count(0));
     }
@@ -140,9 +145,9 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private Task Step(RespClient client)
     {
         TimeSpan untilCompare = Interval - TimeSpan.FromMilliseconds(Platform.TickCount - _comparedAt);
-        long ticket = _refreshesRequested;
+        long refreshNumber = _refreshesRequested;
         if (!IsFresh || untilCompare <= TimeSpan.Zero)
-            return CallAsync(client, DigestRequest, reply => OnDigest(reply, ticket));
+            return CallAsync(client, DigestRequest, reply => OnDigest(reply, refreshNumber));
 
         if (_sentChanges != _state.Changes && _state.Table is { } table
             && (SendTable(client, table) ?? (_state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table)))
@@ -164,7 +169,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         return TellAsync(client, entry, () => _sentMessages = after + batch.Count);
     }
 
-    private Task OnDigest(RespReply reply, long ticket)
+    private Task OnDigest(RespReply reply, long refreshNumber)
     {
         // Release 0.2.0 sends no digest with raft.external-sharding.
         GroupDigest digest = reply.IsFromNonLeader ? throw new IOException(reply.Text)
@@ -173,11 +178,14 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             return AdoptSuccessorAsync(digest);
 
         (Digest, Failure, _loggedFailure) = (digest, "", "");
-        (_refreshesDone, _comparedAt, _sentChanges) = (ticket, Platform.TickCount, -1);
+        (_refreshesDone, _comparedAt, _sentChanges) = (refreshNumber, Platform.TickCount, -1);
         return Task.CompletedTask;
     }
 
-    /// <summary>Another group answers at this one's addresses. Always ends the connection.</summary>
+    /// <summary>
+    /// Handles a digest that has an unexpected group id. If that group was restored from the expected group, it
+    /// replaces the expected group in the slot table. Always throws, to end the connection.
+    /// </summary>
     private async Task AdoptSuccessorAsync(GroupDigest found)
     {
         string? failure = !services.Options.Sharding.IsExternal && _state.Table is { } table
@@ -195,7 +203,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private Task? Gossip(RespClient client)
     {
         if (!Digest!.IsGossiping)
-            return null; // either it begins to gossip too, or a coordinator fetches this group's items
+            return null; // the other group will start to gossip, or a coordinator will fetch this group's items
 
         long latest = _state.Items.Latest;
         List<SharedItem> items = _state.Items.GossipFor(Digest);
@@ -217,8 +225,9 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         if (Digest!.Position is not { } theirs || !own.IsAfter(theirs))
             return null;
 
-        // A joining group's items are merged before its state is replaced. A restored group's are outdated, and so are
-        // those of a former member from release 0.2.0, for whose deleted users there may be no tombstones.
+        // The items of a joining group are merged into this group's before its metadata is overwritten. Two kinds of
+        // group are not merged, because their items are outdated: a restored group, and a former member that ran
+        // release 0.2.0, which could bring back deleted users that have no tombstone.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
             if (own.Owner != table.Own.Id || (!table.Own.ServesSlots && table.Assigned > 0))

@@ -2,9 +2,11 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>A point in the history of the cluster's users, functions and scripts.</summary>
 /// <param name="Lineage">Identifies the history: the entry that began its first epoch. Empty before that.</param>
-/// <param name="Epoch">Rises whenever a group takes a vacant coordinator role, like a Raft term.</param>
+/// <param name="Epoch">Increases whenever a group takes a vacant coordinator role, like a Raft term.</param>
 /// <param name="Author">The group that began the epoch. It breaks the tie between concurrent takeovers.</param>
-/// <param name="Version">Rises with every change. Before the first epoch it counts this group's own changes.</param>
+/// <param name="Version">
+/// Increases with every change. Before the first epoch it counts this group's own changes.
+/// </param>
 /// <param name="Coordinator">The group that orders changes; empty until all groups have joined the first epoch.</param>
 internal sealed record MetadataPosition(string Lineage, long Epoch, string Author, long Version, string Coordinator)
 {

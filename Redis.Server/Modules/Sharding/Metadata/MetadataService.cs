@@ -6,8 +6,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The leader's part of the metadata protocol (<see cref="Coordination"/>). It keeps a messenger to every other group,
-/// proposes the entries that their digests call for, and holds replies until all groups have a change. Apply thread
-/// only, unless a member says otherwise.
+/// proposes the entries that their digests call for, and delays the reply to a metadata change until all groups have
+/// committed that change. Apply thread only, unless a member says otherwise.
 /// </summary>
 internal sealed class MetadataService : IDisposable
 {
@@ -29,7 +29,9 @@ internal sealed class MetadataService : IDisposable
     /// <summary>Whether something waits for the other groups, so that their digests are fetched more often.</summary>
     public bool IsUrgent => _state.IsCatchingUp || _waiters.Count > 0;
 
-    /// <summary>How long a change may take to reach the coordinator, and again to reach all groups.</summary>
+    /// <summary>
+    /// The timeout for each of two steps: forwarding a change to the coordinator, and spreading it to all groups.
+    /// </summary>
     public TimeSpan Timeout => _services.Options.Raft.ConnectionTimeout + _services.Options.Raft.ResponseTimeout;
 
     private Coordination Coordination => _state.Coordination;
@@ -40,14 +42,17 @@ internal sealed class MetadataService : IDisposable
     public static string NotYetIn(string groups) =>
         $"ERR done in this shard group, but not yet in {groups}: it follows as soon as possible";
 
-    /// <summary>Any thread.</summary>
+    /// <summary>Thread-safe.</summary>
     public void Tick()
     {
         if (_state.Table is not null || _messengers.Length > 0 || _waiters.Count > 0)
             _services.Host.ApplyLoop.Post(Reconcile);
     }
 
-    /// <summary>Reacts to the current table and digests.</summary>
+    /// <summary>
+    /// Starts and stops messengers, completes waiters, and proposes the next entry that the slot table and the other
+    /// groups' digests require.
+    /// </summary>
     public void Reconcile()
     {
         UpdateMessengers();
@@ -64,7 +69,7 @@ internal sealed class MetadataService : IDisposable
     /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
     public bool TryHoldReply(RequestStream stream, RespWriter reply)
     {
-        // A follower cannot ask a leader of release 0.2.0 to wait for it.
+        // A follower delays a reply by asking its leader to wait for the other groups, which release 0.2.0 cannot do.
         if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
             || !(IsOrderingSupported || _services.Host.Consensus.IsUpToDateLeader))
         {
@@ -95,14 +100,15 @@ internal sealed class MetadataService : IDisposable
         if (!_services.Host.Consensus.IsUpToDateLeader)
             return "the others (the leader has changed)";
 
-        // A gossiped change of a group that serves slots is merged into the first epoch.
+        // A gossiped change of a group that serves slots is merged into the first epoch, so wait for the current
+        // position in that epoch instead.
         if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
             position = Coordination.Position;
 
         return Describe(messenger => !messenger.HasReached(position) && !messenger.IsExempt);
     });
 
-    /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Any thread.</summary>
+    /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Thread-safe.</summary>
     public async Task<GroupDigest[]> FetchDigestsAsync()
     {
         IApplyLoop apply = _services.Host.ApplyLoop;
@@ -114,11 +120,11 @@ internal sealed class MetadataService : IDisposable
                 () => Describe(messenger => !messenger.IsFresh && messenger.Failure.Length == 0));
         }).ConfigureAwait(false);
         await waiting.ConfigureAwait(false);
-        return await apply.RunAsync(() => _messengers.Where(one => one.IsFresh).Select(one => one.Digest!).ToArray())
-            .ConfigureAwait(false);
+        return await apply.RunAsync(
+            () => _messengers.Where(peer => peer.IsFresh).Select(peer => peer.Digest!).ToArray()).ConfigureAwait(false);
     }
 
-    /// <summary>Any thread.</summary>
+    /// <summary>Thread-safe.</summary>
     public void Dispose()
     {
         _isStopped = true;
@@ -136,17 +142,18 @@ internal sealed class MetadataService : IDisposable
         }
 
         if (!Coordination.IsGossiping && !Coordination.IsOrdered
-            && _messengers.Any(one => one.Digest is { Position: null }))
+            && _messengers.Any(peer => peer.Digest is { Position: null }))
         {
             return new ShardWriter(ShardAction.BeginGossip).Text(table.Own.Id);
         }
 
-        // With raft.external-sharding, groups do not exchange tables, and only the operator can vouch for them.
+        // With raft.external-sharding, groups do not exchange tables, and this group cannot check that its table is
+        // current: the operator must resume a restored group.
         bool isExternal = _services.Options.Sharding.IsExternal;
         if ((_state.IsRestored && !isExternal && HasHeardAll(table))
             || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
         {
-            // Release 0.2.0 lifts the fence at any table entry.
+            // Let the group serve requests again. Release 0.2.0 has no Resume entry, and does so at any Table entry.
             return IsOrderingSupported ? new ShardWriter(ShardAction.Resume).Flag(false)
                 : new ShardWriter(ShardAction.Table).Table(table);
         }
@@ -155,66 +162,67 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>
-    /// The author of the first epoch becomes the coordinator once all groups have joined it. A coordinator without
-    /// slots hands over. A vacant role is taken by the group with the lowest slot, once no other group is ahead of it.
+    /// The entry that changes the coordinator, if one is due. The group that began the first epoch becomes the
+    /// coordinator once all groups have joined that epoch. A coordinator without slots hands the role to a group with
+    /// slots. A vacant role is taken by the group with the lowest slot, once no other group is ahead of that group.
     /// </summary>
     private ShardWriter? NextRoleChange(ShardTable table, MetadataPosition own)
     {
         if (own.Owner == table.Own.Id && own.Coordinator.Length == 0)
-            return _messengers.All(one => one.HasReached(own) || one.IsExempt) ? HandOverTo(table.Own.Id) : null;
+            return _messengers.All(peer => peer.HasReached(own) || peer.IsExempt) ? HandOverTo(table.Own.Id) : null;
 
         if (own.Owner == table.Own.Id)
         {
             GroupMessenger? next = table.Own.ServesSlots ? null : Array.Find(_messengers,
-                one => one.Failure.Length == 0 && one.HasReached(own) && table.Find(one.Group)!.ServesSlots);
+                peer => peer.Failure.Length == 0 && peer.HasReached(own) && table.Find(peer.Group)!.ServesSlots);
             return next is null ? null : HandOverTo(next.Group);
         }
 
         return table.Find(own.Owner) is null && Candidate()?.Id == table.Own.Id && _messengers.All(MayFollow)
             ? new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
-                .Number(_messengers.Max(one => one.Digest?.Position?.Epoch ?? 0))
+                .Number(_messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0))
             : null;
 
         static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
 
-        // A group that has not joined this lineage lacks its history.
+        // A group from another lineage is no candidate, because it lacks this cluster's metadata history.
         ShardGroup? Candidate() => table.Groups
             .Where(group => !own.IsOrdered || !_messengers.Any(
-                one => one.Group == group.Id && one.Digest?.Position?.Lineage != own.Lineage))
+                peer => peer.Group == group.Id && peer.Digest?.Position?.Lineage != own.Lineage))
             .OrderBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing)
                 .Min(range => (int?)range.First) ?? KeySlot.Count)
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
         // An unreachable group may still run release 0.2.0, which must keep gossiping.
-        bool MayFollow(GroupMessenger one) => one.Digest is { Position: { } theirs } digest
+        bool MayFollow(GroupMessenger peer) => peer.Digest is { Position: { } theirs } digest
             ? !theirs.IsAfter(own) || (theirs.Lineage != own.Lineage && !digest.ServesSlots)
-            : one.IsExempt && !Coordination.IsGossiping;
+            : peer.IsExempt && !Coordination.IsGossiping;
     }
 
     /// <summary>
-    /// Whether a restored group knows all that the others know. It must ask all of them: a slot may have moved to any
-    /// group since the snapshot, and those that answer may have been restored too.
+    /// Whether this restored group has caught up with every other group. A subset is not enough: a slot may have moved
+    /// to any group since the snapshot, and the groups that answer may have been restored too.
     /// </summary>
     private bool HasHeardAll(ShardTable table)
     {
-        return _messengers.All(one => one.Digest is { } theirs
+        return _messengers.All(peer => peer.Digest is { } theirs
             ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
                 && !_state.Items.IsBehind(theirs) && !TableMerge.IsBehind(table, theirs)
-            : one.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, one.Group)));
+            : peer.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, peer.Group)));
 
         bool HasForgotten(GroupDigest? digest, string group) =>
             digest is { IsRestored: false, Nodes.Count: > 0 } && !digest.Nodes.ContainsKey(group);
     }
 
     /// <summary>
-    /// Whether a group that gets its first slots has all acknowledged changes, and the coordinator will wait for it
-    /// before acknowledging more.
+    /// Whether this group, which is importing its first slots, has all acknowledged changes, and the coordinator knows
+    /// that it must wait for this group before it acknowledges further changes.
     /// </summary>
     private bool HasJoined(ShardTable table) => Coordination.IsGossiping
-        ? _messengers.All(one => one.IsExempt || one.Digest is { IsGossiping: true })
-        : Coordination.IsCoordinator || _messengers.Any(one => one is { IsFresh: true, Digest.Position: { } theirs }
-            && theirs.Owner == one.Group && Coordination.Position.Includes(theirs)
-            && one.Digest.GroupsWithSlots.Contains(table.Own.Id));
+        ? _messengers.All(peer => peer.IsExempt || peer.Digest is { IsGossiping: true })
+        : Coordination.IsCoordinator || _messengers.Any(peer => peer is { IsFresh: true, Digest.Position: { } theirs }
+            && theirs.Owner == peer.Group && Coordination.Position.Includes(theirs)
+            && peer.Digest.GroupsWithSlots.Contains(table.Own.Id));
 
     private async Task<string?> AskLeaderToWaitAsync(MetadataPosition position)
     {
@@ -234,7 +242,10 @@ internal sealed class MetadataService : IDisposable
         }
     }
 
-    /// <summary>Completes with null once there is no obstacle, or with the obstacle at the timeout.</summary>
+    /// <summary>
+    /// Polls <paramref name="obstacle"/>, which describes what is still awaited. Completes with null once the function
+    /// returns null, or with its last description at the timeout.
+    /// </summary>
     private Task<string?> WaitAsync(TimeSpan timeout, Func<string?> obstacle)
     {
         Waiter waiter = new(obstacle, Platform.TickCount + (long)timeout.TotalMilliseconds);
@@ -244,14 +255,17 @@ internal sealed class MetadataService : IDisposable
         return waiter.Result.Task;
     }
 
-    /// <summary>Names the matching groups and why they lag; null if there is none.</summary>
+    /// <summary>
+    /// Lists the groups that match the predicate, each with the reason why it lags; null if none matches.
+    /// </summary>
     private string? Describe(Func<GroupMessenger, bool> isMissing)
     {
-        string[] groups = [.. _messengers.Where(isMissing).Select(one => $"{one.Group} ({ReasonOf(one)})")];
+        string[] groups = [.. _messengers.Where(isMissing).Select(peer => $"{peer.Group} ({ReasonOf(peer)})")];
         return groups.Length == 0 ? null : string.Join(", ", groups);
 
-        string ReasonOf(GroupMessenger one) => one.Failure.Length > 0 ? one.Failure
-            : one.Digest is { Position: null } && Coordination.IsOrdered ? "it must be upgraded" : "it does not answer";
+        string ReasonOf(GroupMessenger peer) => peer.Failure.Length > 0 ? peer.Failure
+            : peer.Digest is { Position: null } && Coordination.IsOrdered ? "it must be upgraded"
+            : "it does not answer";
     }
 
     private void UpdateMessengers()
@@ -259,11 +273,11 @@ internal sealed class MetadataService : IDisposable
         string[] groups = !_isStopped && _services.Host.Consensus.IsUpToDateLeader && _state.Table is { } table
             ? [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)] : [];
         GroupMessenger[] before = _messengers;
-        if (groups.SequenceEqual(before.Select(one => one.Group)))
+        if (groups.SequenceEqual(before.Select(peer => peer.Group)))
             return;
 
         _messengers = [.. groups.Select(id =>
-            Array.Find(before, one => one.Group == id) ?? new GroupMessenger(id, _services, this, _logger))];
+            Array.Find(before, peer => peer.Group == id) ?? new GroupMessenger(id, _services, this, _logger))];
         foreach (GroupMessenger removed in before.Except(_messengers))
             removed.Dispose();
 

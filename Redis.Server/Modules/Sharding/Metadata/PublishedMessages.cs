@@ -3,7 +3,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>A message given to PUBLISH, and the cluster time of its entry.</summary>
 internal readonly record struct PublishedMessage(long Time, byte[] Channel, byte[] Message)
 {
-    // Two array headers and a place in the list.
+    // Two array headers and a list element, in bytes.
     private const int Overhead = 80;
 
     public int Size => Channel.Length + Message.Length + Overhead;
@@ -16,7 +16,8 @@ internal readonly record struct PublishedMessage(long Time, byte[] Channel, byte
 /// </summary>
 internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 {
-    // A group that is unreachable for longer, or lags by more, misses messages.
+    // Messages are buffered within these limits. A group that is unreachable for longer, or lags by more bytes, misses
+    // messages.
     private const long RetentionMilliseconds = 10_000;
     private const long RetentionBytes = 16 * 1024 * 1024;
 
@@ -41,9 +42,11 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
         Trim(context.Now);
     }
 
-    /// <summary>The buffered messages after a number: at least one if there is any, even above the limit.</summary>
+    /// <summary>
+    /// The buffered messages that follow a message number. The first is returned even if it exceeds the size limit.
+    /// </summary>
     /// <param name="after">The last number that the receiver has; raised if later messages have been dropped.</param>
-    /// <param name="maxBytes">The size of the batch.</param>
+    /// <param name="maxBytes">The size at which the batch ends.</param>
     public IReadOnlyList<PublishedMessage> After(ref long after, long maxBytes)
     {
         long lastDropped = Latest - (_buffer.Count - _first);
@@ -59,8 +62,8 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Delivers the new messages in another group's batch. An entry that names this group has no messages, and only
-    /// raises its counter.
+    /// Delivers the new messages in another group's batch. An entry whose sender is this group itself has no messages,
+    /// and only raises <see cref="Latest"/> after a rollback of the disks.
     /// </summary>
     public string Apply(ref ShardReader reader)
     {

@@ -3,8 +3,8 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>A user, library or script as it is sent between groups.</summary>
-/// <param name="Kind">What it is.</param>
-/// <param name="Name">Its name.</param>
+/// <param name="Kind">Whether the item is a user, a library or a script.</param>
+/// <param name="Name">The name of the user or library, or the SHA-1 of the script.</param>
 /// <param name="Version">The coordinator's version of its last change; in gossip, a <see cref="Stamp"/>.</param>
 /// <param name="Value">Its rules or code; null if it was deleted.</param>
 internal readonly record struct SharedItem(CommonKind Kind, string Name, long Version, byte[]? Value);
@@ -17,7 +17,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 {
     private const string Field = "raft-common";
 
-    // The stamp of an ordered change, which no gossiped or merged one may replace.
+    // The stamp of a change that the coordinator has ordered. It is the maximum, so no gossiped or merged change wins.
     private const long Ordered = long.MaxValue;
 
     // The key is the kind's digit followed by the name.
@@ -49,7 +49,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         }
     }
 
-    /// <summary>SCRIPT FLUSH concerns one group. Its version stays, so no other group sends the scripts back.</summary>
+    /// <summary>
+    /// SCRIPT FLUSH affects only this group. <see cref="Latest"/> is unchanged, so other groups do not see this group
+    /// as lagging and do not send the scripts back.
+    /// </summary>
     public void OnScriptsFlushed()
     {
         foreach (string key in _changes.Keys.Where(key => Coordination.IsOrdered && IsScript(key)).ToArray())
@@ -57,7 +60,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
     }
 
     /// <summary>
-    /// The coordinator's backup counts for all groups, so any other group needs its whole state again.
+    /// A backup restored in the coordinator becomes the metadata of all groups. Any other group resets its version
+    /// after a restore, so that it is sent the complete metadata again.
     /// </summary>
     public void OnBackupRestored()
     {
@@ -69,8 +73,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
     }
 
     /// <summary>
-    /// Cluster clients send the same FUNCTION command to every group. The first one changes all groups, and the others
-    /// must still succeed.
+    /// Whether a command is an expected duplicate of the item's last change; if so, counts the duplicate. Cluster
+    /// clients send the same FUNCTION command to every group. The first copy changes all groups, and the other copies
+    /// must still succeed instead of failing with "already exists" or "not found".
     /// </summary>
     public bool IsDoneAlready(CommonKind kind, string name)
     {
@@ -101,10 +106,13 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         version == 0 ? AllKeys : _changes.Where(pair => pair.Value.Version > version).Select(pair => pair.Key),
         change => change.Version);
 
-    /// <summary>All items, for the coordinator that this group joins. Only gossiped ones can win a conflict.</summary>
+    /// <summary>
+    /// All items, for the coordinator that this group joins. They lose every conflict with the coordinator's items,
+    /// unless this group gossips and so has timestamps.
+    /// </summary>
     public List<SharedItem> Offer() => Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : 0);
 
-    /// <summary>The items whose stamps are later than those of a gossiping group.</summary>
+    /// <summary>The items whose stamps are later than the stamps in a gossiping group's digest.</summary>
     public List<SharedItem> GossipFor(GroupDigest theirs) => Export(
         _changes.Keys.Where(key => _changes[key].Stamp > theirs.Stamps.GetValueOrDefault(key, -1)),
         change => change.Stamp);
@@ -135,8 +143,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 
     /// <summary>Applies the coordinator's changes. Returns the last error, if any.</summary>
     /// <param name="items">The changed items.</param>
-    /// <param name="version">The version that they lead to.</param>
-    /// <param name="isComplete">Whether users and libraries that are not among them must be removed.</param>
+    /// <param name="version">This group's version once the changes are applied.</param>
+    /// <param name="isComplete">Whether users and libraries that are missing from the items must be removed.</param>
     public string Sync(List<SharedItem> items, long version, bool isComplete)
     {
         Latest = version;

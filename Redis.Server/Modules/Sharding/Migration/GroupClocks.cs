@@ -4,7 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Compares this group's cluster time with that of the group to which keys or tokens move. One migration at a time.
+/// Compares this group's cluster time with that of the group to which keys or stored RAFT.ONCE replies move. Not
+/// thread-safe: only one migration runs at a time.
 /// </summary>
 internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, ILogger logger)
 {
@@ -12,7 +13,9 @@ internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, I
 
     private string? _warnedAbout;
 
-    /// <summary>The shift, or an error reply if no leader of the group answers.</summary>
+    /// <summary>
+    /// Measures the offset of the target's cluster time. Fails with an error reply if no leader of the target answers.
+    /// </summary>
     public async Task<(TimeShift Shift, string? Failure)> CompareAsync(ImportLink link, ShardGroup target)
     {
         long sent = clusterTime();

@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The result of an import.</summary>
-/// <param name="IsImported">The target has applied it.</param>
-/// <param name="IsInDoubt">The target may have applied it, or may still do so.</param>
-/// <param name="Reason">The error reply if it has failed.</param>
+/// <param name="IsImported">The target group has applied the import.</param>
+/// <param name="IsInDoubt">The target group may have applied the import, or may still do so.</param>
+/// <param name="Reason">The error reply if the import has failed.</param>
 internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, string Reason)
 {
     public static ImportOutcome Imported { get; } = new(true, false, "");
@@ -21,7 +21,7 @@ internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, s
 
 /// <summary>A connection to the target group's leader, for one request at a time.</summary>
 /// <param name="nodeClient">Opens connections.</param>
-/// <param name="login">The user to log in as; null for the nodes' own login.</param>
+/// <param name="login">The user to log in as; null for the credentials that nodes use among themselves.</param>
 /// <param name="connectTimeout">The timeout for connecting to one node.</param>
 internal sealed class ImportLink(NodeClient nodeClient, (string User, string Password)? login, TimeSpan connectTimeout)
     : IDisposable
@@ -51,7 +51,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
 
     /// <summary>
     /// Sends a request until a leader applies or refuses it, or the timeout ends. Resending is safe, because the target
-    /// deduplicates imports by their number.
+    /// deduplicates imports by their <see cref="ImportNumber"/>.
     /// </summary>
     public async Task<ImportOutcome> SendAsync(ShardGroup group, ReadOnlyMemory<byte> request, TimeSpan timeout)
     {

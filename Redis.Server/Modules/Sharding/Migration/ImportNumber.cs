@@ -2,11 +2,16 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Orders the imports of a slot.</summary>
+/// <summary>
+/// The sequence number of an import, by which the target group detects duplicate and delayed imports of a slot.
+/// </summary>
 /// <param name="Lock">
-/// The source's entry that locked the keys or began the copy. Its index is 0 if an operator gave only a term.
+/// The source group's log entry that locked the keys or began the copy. Its index is 0 if an operator sent RAFT.IMPORT
+/// with only a term.
 /// </param>
-/// <param name="Part">0 for whole keys; otherwise the number of a chunk of one large value.</param>
+/// <param name="Part">
+/// The chunk number, from 1, if a large value is sent in chunks; 0 if the import holds complete values.
+/// </param>
 internal readonly record struct ImportNumber(EntryId Lock, int Part)
 {
     public bool IsBefore(ImportNumber other) => Lock < other.Lock || (Lock == other.Lock && Part < other.Part);

@@ -5,8 +5,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Writes and parses RAFT.IMPORT term session key dump [key dump ...]. In place of the term, MIGRATE sends term:index
-/// of the entry that locked the keys. With term:index:part, the request is a chunk of one key, and has commands in
-/// place of the dump.
+/// of the entry that locked the keys. A large value is sent in chunks: each request then has term:index:chunk-number,
+/// one key, and in place of the dump the commands that build the value.
 /// </summary>
 internal static class ImportRequest
 {
@@ -62,7 +62,10 @@ internal static class ImportRequest
         return entry;
     }
 
-    /// <summary>The value, or a copy if it has expiring fields: the original is replicated state.</summary>
+    /// <summary>
+    /// Shifts the expiry times of a hash's fields to the target's clock. It changes a copy, because changing the stored
+    /// hash outside a log entry would make this replica diverge. Other values are returned unchanged.
+    /// </summary>
     private static RedisValue WithShiftedFields(in RedisValue value, TimeShift shift)
     {
         if (shift == default || value.Object is not HashValue { Expiry: { } times } hash)
@@ -85,7 +88,7 @@ internal static class ImportRequest
         return request;
     }
 
-    /// <summary>Parses term[:index[:part]]. Index and part must be positive.</summary>
+    /// <summary>Parses term[:index[:chunk-number]]. The index and the chunk number must be positive.</summary>
     private static bool TryParseNumber(ReadOnlySpan<byte> text, out ImportNumber number)
     {
         Span<long> numbers = [0, 0, 0];

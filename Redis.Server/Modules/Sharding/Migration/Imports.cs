@@ -3,12 +3,12 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Applies imports from other groups. A delayed import that is older than the slot's latest one is refused, because it
-/// would overwrite what clients have written here since.
+/// Applies imports from other groups. A delayed import that is older than the slot's latest import is refused, because
+/// it would otherwise overwrite what clients have written here since.
 /// </summary>
 internal sealed class Imports(CommandContext context, ShardState state)
 {
-    // RDB's opcode for an expiry time. No dump begins with it.
+    // RDB's opcode for an expiry time. No dump begins with this byte, so it can mark an optional prefix.
     private const byte ExpiryMark = 0xFC;
     private const int ExpiryLength = 1 + sizeof(long);
     private const string BadData = "ERR Bad data format";
@@ -90,7 +90,8 @@ internal sealed class Imports(CommandContext context, ShardState state)
     }
 
     /// <summary>
-    /// Applies a chunk of a large value. No client sees it incomplete, because the source still serves the key.
+    /// Applies a chunk of a large value. No client sees the incomplete value, because the source group still serves the
+    /// key.
     /// </summary>
     private string ApplyChunk(ImportNumber number, long session, ReadOnlySpan<byte> key, ReadOnlySpan<byte> commands)
     {
@@ -130,7 +131,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         if (state.Table is not { } table || Array.Exists(slots, slot => table.PlaceOf(slot) != SlotPlace.Importing))
             return "ERR not an importing slot";
 
-        // A fenced group cannot serve the keys, so they stay at the source.
+        // A group that is still catching up cannot serve the keys, so they must stay in the source group.
         if (state.IsCatchingUp && context.Version >= GroupVersion.OrderedMetadata)
             return state.IsRestored ? ShardState.RestoredError : ShardState.JoiningError;
 
@@ -141,7 +142,10 @@ internal sealed class Imports(CommandContext context, ShardState state)
             ? "ERR invalid term" : null;
     }
 
-    /// <summary>Operators give only a term, so any number of their imports may have the same one.</summary>
+    /// <summary>
+    /// Whether an import is older than the slot's latest import. An operator's RAFT.IMPORT has a term but no index, so
+    /// only the terms are compared, and an equal term is accepted.
+    /// </summary>
     private static bool IsStale(ImportNumber number, ImportNumber latest) =>
         number.Lock.Index > 0 ? number.IsBefore(latest) : number.Lock.Term < latest.Lock.Term;
 

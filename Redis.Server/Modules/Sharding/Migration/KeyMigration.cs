@@ -14,12 +14,12 @@ internal readonly record struct KeyBatch(List<byte[]> Keys, bool IsLarge);
 /// <para>
 /// A key must never be writable in both groups, and no write may be lost in between. So each batch takes three entries.
 /// The source's Lock entry refuses further writes, and the keys are serialized right after it. The target's Import
-/// entry stores them. The source's Moved entry deletes them, after which it redirects clients with ASK.
+/// entry stores them. The source's Moved entry deletes them, after which the source redirects clients with ASK.
 /// </para>
 /// <para>
 /// If the import fails or times out, a Release entry unlocks the keys, as does a change of leader. The import may still
-/// arrive, so the source remembers the keys (<see cref="MovingKeys"/>), and the target refuses imports older than its
-/// latest (<see cref="Imports"/>). A large value is copied before it is locked (<see cref="LiveCopy"/>).
+/// arrive, so the source remembers the keys (<see cref="MovingKeys"/>), and the target refuses imports older than the
+/// latest it has applied (<see cref="Imports"/>). A large value is copied before it is locked (<see cref="LiveCopy"/>).
 /// </para>
 /// </remarks>
 internal sealed class KeyMigration(
@@ -40,7 +40,7 @@ internal sealed class KeyMigration(
     private const int TimeoutFactor = 3;
     private const int MaxTimeouts = 10;
 
-    // A large value that keeps being replaced is finally locked for the whole transfer.
+    // After this many failed attempts to copy a large value unlocked, the key is locked for the whole transfer.
     private const int MaxCopies = 3;
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
@@ -51,7 +51,9 @@ internal sealed class KeyMigration(
     private long _moved;
     private long _longestLock;
 
-    /// <summary>How long <see cref="Hold"/> lasts. It is short, because the caller may have died.</summary>
+    /// <summary>
+    /// How long <see cref="Hold"/> lasts. It is short, because the tool that requested the hold may have crashed.
+    /// </summary>
     public static TimeSpan HoldTime { get; } = TimeSpan.FromSeconds(2);
 
     /// <summary>The number of migrations begun since the process started. Apply thread only.</summary>
@@ -114,7 +116,7 @@ internal sealed class KeyMigration(
 
     /// <summary>Returns null once all keys have moved, or an error reply.</summary>
     /// <param name="batches">Keys of slots that have the same target.</param>
-    /// <param name="login">The user for the target; null for the nodes' own login.</param>
+    /// <param name="login">The user for the target; null for the credentials that nodes use among themselves.</param>
     public async Task<string?> RunAsync(List<KeyBatch> batches, (string User, string Password)? login)
     {
         using ImportLink link = new(nodeClient, login, options.Raft.ConnectionTimeout);
@@ -153,11 +155,11 @@ internal sealed class KeyMigration(
 
     /// <summary>
     /// Copies a large value while clients use it, and locks it only for the last changes. Returns null if the value
-    /// cannot be split, or was replaced here or deleted there meanwhile.
+    /// cannot be split, or was replaced in this group or deleted in the target group meanwhile.
     /// </summary>
     private async Task<ImportOutcome?> CopyAsync(ImportLink link, ShardGroup target, byte[] key)
     {
-        EntryId number = default;
+        EntryId entryId = default;
         LiveCopy? copy = null;
         if (await proposals.RunAsync(new ShardWriter(ShardAction.Copy).Keys([key]), Begin).ConfigureAwait(false)
             is { } refusal)
@@ -181,7 +183,7 @@ internal sealed class KeyMigration(
                 if (isBroken)
                     return null;
 
-                byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(number, part), key, chunk);
+                byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(entryId, part), key, chunk);
                 ImportOutcome outcome = await link.SendAsync(target, request, options.Raft.ResponseTimeout)
                     .ConfigureAwait(false);
                 if (!outcome.IsImported)
@@ -192,7 +194,8 @@ internal sealed class KeyMigration(
             if (failure is not null)
                 return ImportOutcome.Refused(failure);
 
-            // Even an empty last chunk is sent, because its reply confirms that the target still has the earlier ones.
+            // Even an empty last chunk is sent, because its reply confirms that the target still has the earlier
+            // chunks.
             return await TryMoveAsync(link, target, [key], entry => copy.IsBroken ? null
                 : ImportRequest.BuildChunk(state, new ImportNumber(entry, 1), key, copy.Last(shift)))
                 .ConfigureAwait(false) is { IsImported: true } arrived ? arrived : null;
@@ -204,7 +207,7 @@ internal sealed class KeyMigration(
 
         void Begin(EntryId entry)
         {
-            number = entry;
+            entryId = entry;
             copy = state.BeginCopy(key);
         }
     }
@@ -249,13 +252,13 @@ internal sealed class KeyMigration(
     /// <param name="target">The importing group.</param>
     /// <param name="keys">The batch. Keys that no longer exist are removed from it.</param>
     /// <param name="build">
-    /// Serializes the keys, or returns null to keep them. It runs right after the Lock entry is applied, so it sees
-    /// exactly what was locked.
+    /// Serializes the keys, or returns null to cancel the move. It runs right after the Lock entry is applied, so it
+    /// sees exactly what was locked.
     /// </param>
     private async Task<ImportOutcome> TryMoveAsync(ImportLink link, ShardGroup target, List<byte[]> keys,
         Func<EntryId, byte[]?> build)
     {
-        EntryId number = default;
+        EntryId entryId = default;
         byte[]? request = null;
         long lockedAt = 0;
         if (await proposals.RunAsync(new ShardWriter(ShardAction.Lock).Keys(keys), Locked).ConfigureAwait(false)
@@ -277,18 +280,18 @@ internal sealed class KeyMigration(
         }
 
         ShardWriter end = outcome.IsImported
-            ? new ShardWriter(ShardAction.Moved).Entry(number).Keys(keys)
-            : new ShardWriter(ShardAction.Release).Entry(number).Flag(outcome.IsInDoubt);
+            ? new ShardWriter(ShardAction.Moved).Entry(entryId).Keys(keys)
+            : new ShardWriter(ShardAction.Release).Entry(entryId).Flag(outcome.IsInDoubt);
         bool isCommitted = await proposals.RunAsync(end, _ => Unlocked(outcome.IsImported ? keys.Count : 0))
             .ConfigureAwait(false)
             is null;
         return isCommitted || !outcome.IsImported ? outcome
-            // The next leader's first entry unlocks them.
+            // The next leader's first entry unlocks the keys.
             : ImportOutcome.Refused($"{UnlockError} (not leader)");
 
         void Locked(EntryId entry)
         {
-            number = entry;
+            entryId = entry;
             lockedAt = Platform.Timestamp;
             keys.RemoveAll(key => !state.Moving.IsLockedBy(key, entry));
             try

@@ -2,7 +2,7 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Copies a large value to another group while clients keep using it: first the value in chunks, then the commands that
-/// have changed it since. The key is locked only for the last of those. Apply thread only.
+/// have changed it since. The key is locked only for the last of those commands. Apply thread only.
 /// </summary>
 internal sealed class LiveCopy : IDisposable
 {
@@ -34,7 +34,7 @@ internal sealed class LiveCopy : IDisposable
     /// <summary>Whether all chunks of the original value have been returned.</summary>
     public bool IsWhole { get; private set; }
 
-    /// <summary>The number of commands that have not been returned yet.</summary>
+    /// <summary>The number of queued write commands that <see cref="Next"/> has not returned yet.</summary>
     public int Changes => _changes.Count;
 
     /// <summary>Begins with the current value. Returns null if it cannot be split into chunks.</summary>
@@ -129,11 +129,12 @@ internal sealed class LiveCopy : IDisposable
         if (!isNamed)
             return false;
 
-        // A command that replaces a string may set an expiry time. The copy could then expire first, and the next
-        // command would recreate it.
-        bool tellsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
-        IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ChangesPart) && !tellsExpiry);
-        if (!tellsExpiry)
+        // A command that replaces a string breaks the copy, because it may set an expiry time: the target's copy could
+        // then expire early, and the next replayed command would recreate it. Commands that only set the expiry time
+        // are not queued, because Last sends the final expiry time.
+        bool setsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
+        IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ChangesPart) && !setsExpiry);
+        if (!setsExpiry)
         {
             _changes.Enqueue(args.Frame.ToArray());
             _backlogBytes += args.Frame.Length;

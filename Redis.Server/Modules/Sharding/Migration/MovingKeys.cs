@@ -33,7 +33,9 @@ internal sealed class MovingKeys
         _keys.IndexOf(key) is >= 0 and int index && _keys.ValueAt(index) is { IsLocked: true } state
             && state.Lock == entry;
 
-    /// <summary>Whether the key is served here even if it does not exist.</summary>
+    /// <summary>
+    /// Whether the key is locked or in doubt. This group serves such a key even if the key does not exist.
+    /// </summary>
     public bool Includes(ReadOnlySpan<byte> key) => _keys.Count > 0 && _keys.Contains(key);
 
     public void Lock(ReadOnlySpan<byte> key, EntryId entry)

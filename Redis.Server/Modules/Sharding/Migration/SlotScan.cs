@@ -1,9 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// One page of the keys in some slots. As with SCAN, a full iteration returns every key that exists throughout. With
-/// the slot index, a cursor holds the slot + 1 in its upper half and the number of keys left in its lower half. A
-/// smaller cursor is one of SCAN.
+/// One page of the keys in some slots. As with SCAN, a full iteration returns every key that exists throughout. If the
+/// keyspace has an index of keys by slot, a cursor holds the slot + 1 in its upper 32 bits, and the number of keys left
+/// in that slot in its lower 32 bits. A nonzero cursor below 2^32 is an ordinary SCAN cursor over the whole keyspace.
 /// </summary>
 internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int First, int Last)> ranges, int size)
 {
@@ -21,7 +21,8 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int Fi
     {
         if (cursor == 0)
         {
-            // Keys that were deleted here while in doubt are migrated again, to delete their copies.
+            // The target may have a copy of a key that has since been deleted here. Such keys are listed too, because
+            // migrating them deletes the copy.
             _found.AddRange(state.Moving.Names.Where(key => Includes(KeySlot.Of(key)) && keyspace.Peek(key).IsNone));
         }
 

@@ -1,17 +1,19 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Converts expiry times from this group's cluster time to another group's, so that what moves there keeps its time to
-/// live. The two can differ although all clocks are right: cluster time never goes back after a clock was ahead.
+/// Converts expiry times from this group's cluster time to another group's, so that migrated keys keep their time to
+/// live. The two cluster times can differ even if all wall clocks are correct now, because cluster time does not go
+/// back when a clock that was ahead is corrected.
 /// </summary>
 /// <param name="Milliseconds">How far the other group is ahead; negative if it is behind.</param>
 internal readonly record struct TimeShift(long Milliseconds)
 {
-    // Groups with synchronized clocks copy expiry times exactly.
+    // A smaller difference is ignored, so that groups with synchronized clocks copy expiry times exactly.
     private const long ToleranceMilliseconds = 250;
 
     /// <summary>
-    /// The shift that a round trip shows. Latency alone never causes one, and never shortens a time to live by one.
+    /// Estimates the shift from one round trip. Network latency alone never produces a shift, and the error of the
+    /// estimate can only lengthen a time to live.
     /// </summary>
     /// <param name="sent">This group's time before the request.</param>
     /// <param name="theirs">The other group's time, in its reply.</param>
@@ -21,7 +23,7 @@ internal readonly record struct TimeShift(long Milliseconds)
             ? new TimeShift(theirs - sent) : default;
 
     /// <summary>
-    /// An expiry time in the other group's terms. A negative time means none, and is returned as it is.
+    /// Converts an expiry time to the other group's cluster time. A negative time (no expiry) is returned unchanged.
     /// </summary>
     public long Apply(long time, long latest = long.MaxValue) =>
         time < 0 || Milliseconds == 0 ? time : (long)Int128.Clamp((Int128)time + Milliseconds, 1, latest);

@@ -2,13 +2,14 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Copies the stored RAFT.ONCE replies of migrating slots to the target group. It runs after the last key has moved,
-/// when the source stores no new ones. The source keeps its copies, because clients may still retry there.
+/// when the source stores no new replies for these slots. The source keeps its copies, because clients may still retry
+/// there.
 /// </summary>
 internal sealed class TokenMigration(ClientServices services)
 {
     private const int MaxBatchBytes = 256 * 1024;
 
-    /// <summary>Returns null once the target has them, or an error reply.</summary>
+    /// <summary>Returns null once the target has stored the replies, or an error reply.</summary>
     public async Task<string?> RunAsync(ShardGroup target, IReadOnlyList<(int First, int Last)> slots)
     {
         using ImportLink link = new(services.Host.NodeClient, login: null, services.Options.Raft.ConnectionTimeout);

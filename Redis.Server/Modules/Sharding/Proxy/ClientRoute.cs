@@ -1,8 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Routes one client's requests with raft.follower-proxy. They are in flight to one group at a time, and a request for
-/// another group waits until they are answered, so they take effect in order. Network thread only.
+/// Routes one client's requests to the groups that own their keys, when raft.follower-proxy is on. The requests in
+/// flight all go to one group. A request for another group waits until they are answered, so that requests take effect
+/// in order. Network thread only.
 /// </summary>
 internal sealed class ClientRoute(CommandTable commands, ShardState shards, GroupProxy groups, ClientConnection client)
     : IConnectionRoute
@@ -52,8 +53,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         client.Requests.Routing.IsFirstWatch = watches && client.Requests.Watches is null;
         if ((isExec || watches) && client.Requests.Watches is not null)
         {
-            // Both owners are looked up now. If the slot has moved since the WATCH, the new owner aborts the EXEC,
-            // because it watches nothing.
+            // The owners of this slot and of the watched slot are both looked up in the current table. If the slot has
+            // moved since the WATCH, its new owner aborts the EXEC, because that group has not seen the WATCH.
             IsCrossing = slot is not null && group != GroupOf(_watched, table);
             if (isExec && client.Requests.Routing.WatchedAt is { } watchedAt)
             {

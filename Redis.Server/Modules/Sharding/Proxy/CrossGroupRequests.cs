@@ -3,14 +3,16 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Applies this node's memory limit to requests from another group, whose node could only check its own.
+/// Applies this node's memory limit to requests relayed from another group. The relaying node could only check its own
+/// memory.
 /// </summary>
 internal sealed class CrossGroupRequests(CommandTable table, Func<bool> isOutOfMemory)
 {
     private readonly PayloadCommands _commands = new(table);
 
     /// <summary>
-    /// Returns false if memory is too short. Otherwise the payload is updated to carry this node's memory state.
+    /// Returns false if the request needs memory and this node is out of memory. Otherwise the out-of-memory flag in
+    /// the payload is updated to this node's state.
     /// </summary>
     public bool TryAdmit(ref ReadOnlyMemory<byte> payload)
     {
@@ -18,7 +20,8 @@ internal sealed class CrossGroupRequests(CommandTable table, Func<bool> isOutOfM
         bool lacksMemory = isFull
             && _commands.Any(payload.Span, static command => command.Has(CommandFlags.DenyOom));
 
-        // A request with a token may have a stored reply, which is known only when it is applied.
+        // A RAFT.ONCE request is admitted anyway: it may be a retry whose reply is stored, which is known only when the
+        // request is applied.
         if (lacksMemory && !_commands.HasToken(payload.Span))
             return false;
 

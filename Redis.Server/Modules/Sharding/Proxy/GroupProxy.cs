@@ -5,7 +5,7 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Relays clients' requests to the leaders of other groups, over one connection for each group. Any thread.
+/// Relays clients' requests to the leaders of other groups, over one connection for each group. Thread-safe.
 /// </summary>
 internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity, ServerOptions options,
     ShardState shards, IApplyLoop application, ProxyCounters counters, ILogger logger) : IDisposable
@@ -86,7 +86,9 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
         return Task.CompletedTask;
     }
 
-    /// <summary>Notifies the other groups about a client; true if a command of it is blocked there.</summary>
+    /// <summary>
+    /// Notifies the other groups about a client; returns true if the client is blocked in one of them.
+    /// </summary>
     public bool Notify(RequestStream stream, ProxyNote note)
     {
         bool isWaiting = false;
@@ -112,10 +114,12 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
             link.Close();
     }
 
-    /// <summary>Routes later requests to another node if a refusal shows that this one does not lead.</summary>
+    /// <summary>
+    /// Routes later requests to another node if a refusal shows that the link's node is not the leader.
+    /// </summary>
     public void OnReply(ProxyLink link, ReadOnlySpan<byte> refusal)
     {
-        // A leader that is transferring leadership will be the first to know its successor.
+        // Keep the link after TRYAGAIN: a leader that is transferring leadership is the first to know its successor.
         if (!SlotRefusal.IsOne(refusal) || refusal.StartsWith("-TRYAGAIN"u8))
             return;
 

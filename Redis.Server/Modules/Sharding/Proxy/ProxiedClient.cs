@@ -10,9 +10,9 @@ internal sealed class ProxiedClient : IRequester
 
     /// <param name="session">The session id.</param>
     /// <param name="node">The address of the client's node.</param>
-    /// <param name="output">The connection to that node.</param>
+    /// <param name="output">The connection to the client's node.</param>
     /// <param name="services">This node's services.</param>
-    /// <param name="retries">Whether that node retries refused requests.</param>
+    /// <param name="retries">Whether the client's node retries refused requests.</param>
     public ProxiedClient(long session, string node, SendQueue output, ClientServices services, bool retries)
     {
         _session = session;
@@ -59,7 +59,7 @@ internal sealed class ProxiedClient : IRequester
 
     /// <summary>
     /// Leaves a placeholder for a local command, which the client's node fills in (<see cref="RelayedReplies"/>). A
-    /// follower of release 0.2.0 does not do that for WAIT.
+    /// follower of release 0.2.0 does not fill in the reply to WAIT, so it gets an error instead.
     /// </summary>
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {

@@ -16,8 +16,8 @@ internal enum ProxyNote : byte
     Unblock = 3,
 
     /// <summary>
-    /// The client's login, sent before its requests. The usual session field is 0, so that older nodes skip the note.
-    /// The session and the login follow.
+    /// The client's login, sent before its requests. The note's session id field is 0, so that older nodes ignore the
+    /// note as one for an unknown session. The real session id and the login follow.
     /// </summary>
     Login = 4,
 }
@@ -53,7 +53,7 @@ internal readonly record struct ProxiedRequest(ProxyTraits Traits, ReadOnlyMemor
 
 /// <summary>
 /// The frames of a proxy connection: requests and notes to a leader, and replies back. A session is one client's
-/// sequence of requests. They are numbered from 1, and each reply names its request.
+/// sequence of requests. The requests are numbered from 1, and each reply carries the number of its request.
 /// </summary>
 internal static class ProxyCodec
 {
@@ -85,7 +85,10 @@ internal static class ProxyCodec
         });
     }
 
-    /// <summary>The requests point into the frame, and are valid only as long as it is.</summary>
+    /// <summary>
+    /// Parses a Requests frame. The requests are slices of the frame's buffer, and are valid only as long as that
+    /// buffer.
+    /// </summary>
     public static (long Session, int ProtocolVersion, string User) ReadRequests(
         ReadOnlyMemory<byte> frame, List<ProxiedRequest> requests)
     {

@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The receiving end of a proxy connection, which submits the requests of another node's clients. That node belongs to
-/// another group, or is a follower of release 0.2.0 that cannot forward proposals. All sessions end with the
+/// The receiving end of a proxy connection, which submits the requests of another node's clients. The other node
+/// belongs to another group, or is a follower of release 0.2.0 that cannot forward proposals. All sessions end with the
 /// connection.
 /// </summary>
 /// <param name="transport">The connection.</param>

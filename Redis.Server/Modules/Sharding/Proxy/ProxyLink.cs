@@ -7,7 +7,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// A connection that relays clients' requests to another group's leader. It is not reopened: when it ends, outstanding
-/// requests fail with an unknown outcome, or as not sent if it was never established. Any thread.
+/// requests fail with an unknown outcome, or with a "not sent" error if the connection was never established.
+/// Thread-safe.
 /// </summary>
 internal sealed class ProxyLink : IPeerReceiver
 {

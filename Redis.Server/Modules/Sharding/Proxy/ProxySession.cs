@@ -7,8 +7,8 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="Bytes">A command's frame, or a transaction's payload.</param>
 /// <param name="InStream">Its number in the client's stream.</param>
 /// <param name="MayWait">Whether it may block, so that its reply has no timeout.</param>
-/// <param name="Watching">For WATCH, the set to which it adds keys.</param>
-/// <param name="Watched">For EXEC, the set on which it depends.</param>
+/// <param name="Watching">For WATCH, the set of watched keys to which the command adds.</param>
+/// <param name="Watched">For EXEC, the set of watched keys on which the transaction depends.</param>
 internal readonly record struct ProxyCandidate(
     ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long InStream, bool MayWait, WatchSet? Watching, WatchSet? Watched)
 {
@@ -49,7 +49,8 @@ internal sealed class ProxySession(long id, RequestStream stream)
     public Queue<ProxiedCall> Calls { get; } = [];
 
     /// <summary>
-    /// Set after a refusal, from which on the leader refuses the whole session. Retries use a new one.
+    /// Set once the leader has refused a request. The leader then refuses all later requests of this session, so
+    /// retries use a new session.
     /// </summary>
     public bool IsOver { get; set; }
 

@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Follows MOVED, ASK and TRYAGAIN on a client's behalf, so that with raft.follower-proxy it needs no cluster support.
-/// Changes of users and functions are forwarded to the coordinator in the same way, whatever that option says. A
-/// request is retried only when all earlier ones are answered. Apply thread only.
+/// Follows MOVED, ASK and TRYAGAIN on a client's behalf, so that with raft.follower-proxy the client needs no cluster
+/// support. Changes of users and functions are forwarded to the coordinator in the same way, even if that option is
+/// off. A request is retried only when all earlier ones are answered. Apply thread only.
 /// </summary>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
     IApplyLoop application, Func<string?> ownLeader)
@@ -69,7 +69,9 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
     private static bool IsWatch(ClientRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
 
-    /// <summary>Sends the request to an address, or without one to the group that this node's table names.</summary>
+    /// <summary>
+    /// Resends the client's oldest request to an address. If the address is null, this node's slot table decides.
+    /// </summary>
     private void Send(RequestStream stream, RedirectState state, string? address)
     {
         if (stream.Head is not { State: RequestState.Relayed } head || head.Number != state.Number)

@@ -3,7 +3,8 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Completes a request that another group has answered, once it is the next one of its client. Apply thread only.
+/// Writes the reply that another group has sent, once all earlier requests of the client are answered. Apply thread
+/// only.
 /// </summary>
 internal sealed class RelayedReplies(CommandContext context)
 {
@@ -30,8 +31,8 @@ internal sealed class RelayedReplies(CommandContext context)
     }
 
     /// <summary>
-    /// The other group leaves gaps for the transaction's local commands, which run now. SELECT runs on both nodes, and
-    /// here only if it has succeeded there.
+    /// Writes the reply to EXEC. The other group has left placeholders for node-local commands, which run now on this
+    /// node. SELECT runs on both nodes, but on this node only if it has succeeded in the other group.
     /// </summary>
     private void WriteTransaction(
         RequestStream stream, IReadOnlyList<QueuedLocalCommand> parts, ReadOnlySpan<byte> remote, RespWriter reply)
@@ -64,10 +65,13 @@ internal sealed class RelayedReplies(CommandContext context)
         }
     }
 
-    /// <summary>Nobody tracks what another group has read for the client, so it must not cache that.</summary>
+    /// <summary>
+    /// Invalidates the keys that the request has read. The other group does not track keys for this client, so the
+    /// client would never learn that a cached value has changed.
+    /// </summary>
     private void InvalidateReads(TrackingSession session, ReadOnlySpan<byte> payload)
     {
-        session.IsCachingGiven = false; // CLIENT CACHING was meant for this request, not for the next local one
+        session.IsCachingGiven = false; // CLIENT CACHING applied to this request, so the next one must not inherit it
         _commands.ForEach(payload, (command, args) =>
         {
             if (command is ScriptCommand || (command.Has(CommandFlags.ReadOnly) && !command.Has(CommandFlags.PubSub)))

@@ -10,7 +10,7 @@ internal sealed class RoutingState
 
     /// <summary>
     /// The link to which the client's WATCH was redirected, or null. Set on the apply thread before the WATCH is
-    /// answered, and reset when the next one is staged.
+    /// answered, and reset when the first WATCH of the next transaction is staged.
     /// </summary>
     public ProxyLink? WatchedAt { get; set; }
 

@@ -24,8 +24,8 @@ internal sealed class GroupLink : IDisposable
     }
 
     /// <summary>
-    /// Connects to a group that another one has listed. If it may be gone and does not answer, it keeps that
-    /// description.
+    /// Connects to a group that another group has listed. If <paramref name="mayBeGone"/> is set and the group does not
+    /// answer, the link keeps the listed description and sets <see cref="IsGone"/>.
     /// </summary>
     private GroupLink(NodeAccess access, ShardGroup known, bool mayBeGone)
     {
@@ -57,7 +57,9 @@ internal sealed class GroupLink : IDisposable
 
     public ShardGroup Group { get; private set; }
 
-    /// <summary>The revision of its slots, which REPLACEIF must name.</summary>
+    /// <summary>
+    /// The revision of the group's slots. RAFT.SHARDGROUP REPLACEIF succeeds only if it is given this revision.
+    /// </summary>
     public long Revision { get; private set; }
 
     /// <summary>The group's name in messages.</summary>
@@ -66,7 +68,9 @@ internal sealed class GroupLink : IDisposable
     /// <summary>Finds the groups of the given nodes, and all groups that those know.</summary>
     /// <param name="access">The login.</param>
     /// <param name="addresses">The given nodes.</param>
-    /// <param name="allowsUnreachable">Whether listed groups may be unreachable. One without slots always may.</param>
+    /// <param name="allowsUnreachable">
+    /// Whether listed groups may be unreachable. A group without slots may always be unreachable.
+    /// </param>
     /// <param name="found">Receives the groups.</param>
     /// <exception cref="IOException">A required group does not answer.</exception>
     public static void FindAll(NodeAccess access, IReadOnlyList<string> addresses, bool allowsUnreachable,
@@ -146,8 +150,8 @@ internal sealed class GroupLink : IDisposable
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
 
-            // Even an outdated request may have taken effect: its first reply was lost, or another group sent the
-            // table.
+            // A request that is refused as outdated may still have taken effect: the reply to an earlier attempt was
+            // lost, or another group has sent the same table.
             WaitFor(before, own);
             if (SlotRange.AreSame(Group.Ranges, own))
                 return null;
@@ -165,7 +169,9 @@ internal sealed class GroupLink : IDisposable
 
     public void Dispose() => _leader.Dispose();
 
-    /// <summary>Whether this group was restored from a group that another one lists.</summary>
+    /// <summary>
+    /// Whether this group was restored from the group with the given id, which <paramref name="other"/> still lists.
+    /// </summary>
     private bool IsSuccessorOf(string id, GroupLink other) =>
         Digest().Succeeds(id, other.Digest().Successors);
 
@@ -173,7 +179,8 @@ internal sealed class GroupLink : IDisposable
         ? GroupDigest.Read(reply.Text) : new GroupDigest(Group.Id);
 
     /// <summary>
-    /// Links this group to another. Retries during an election there, and accepts that they have met meanwhile.
+    /// Links this group to another. Retries while the other group elects a leader, and also succeeds if the two groups
+    /// have become linked in the meantime.
     /// </summary>
     private void LinkTo(GroupLink other)
     {

@@ -153,7 +153,8 @@ internal sealed class Reshard
     }
 
     /// <summary>
-    /// The target is always told first, so that it accepts the clients that the source redirects to it.
+    /// Moves a batch of slots. The target group always gets the new table first, so that it accepts the clients that
+    /// the source redirects to it.
     /// </summary>
     private void Move(SlotBatch batch)
     {
@@ -178,7 +179,10 @@ internal sealed class Reshard
         ReportProgress();
     }
 
-    /// <summary>Reverses a migration. If the source has keys in doubt, they must be migrated forward first.</summary>
+    /// <summary>
+    /// Reverses a migration. The source refuses while the target may hold outdated copies of some keys; the slots are
+    /// then drained to the target first.
+    /// </summary>
     private SlotBatch Revert(SlotBatch batch)
     {
         while (true)
@@ -205,7 +209,7 @@ internal sealed class Reshard
     private void Drain(int group, IReadOnlyList<int> slots)
     {
         string text = string.Join(',', SlotText.Of(slots));
-        long progress = Stopwatch.GetTimestamp();
+        long lastProgress = Stopwatch.GetTimestamp();
         while (true)
         {
             _stop.ThrowIfCancellationRequested();
@@ -215,9 +219,10 @@ internal sealed class Reshard
             {
                 // An earlier migration is still copying a large value.
                 if (reply.Text == KeyMigration.BusyError)
-                    progress = start;
+                    lastProgress = start;
 
-                if (reply.Text == ShardState.UnfinishedMoveError || Stopwatch.GetElapsedTime(progress) > StallTimeout)
+                if (reply.Text == ShardState.UnfinishedMoveError
+                    || Stopwatch.GetElapsedTime(lastProgress) > StallTimeout)
                     throw new IOException($"{Name(group)} answers: {reply.Text}");
 
                 // The target may be electing a leader.
@@ -229,13 +234,13 @@ internal sealed class Reshard
             if (moved == 0)
                 return;
 
-            progress = Stopwatch.GetTimestamp();
+            lastProgress = Stopwatch.GetTimestamp();
             _keys += moved;
             if (_arguments.KeysPerSecond > 0
                 && TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond) - Stopwatch.GetElapsedTime(start)
-                    is { Ticks: > 0 } early)
+                    is { Ticks: > 0 } throttleDelay)
             {
-                _stop.WaitHandle.WaitOne(early);
+                _stop.WaitHandle.WaitOne(throttleDelay);
             }
 
             ReportProgress();

@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Gives a new cluster the slots of raft.slot-config through an entry, so that the option has no later effect. A
-/// cluster that begins with another group's snapshot takes that group's place instead.
+/// Gives a new cluster the slots of raft.slot-config through a log entry, so that changing the option later has no
+/// effect. A cluster that is bootstrapped from another group's snapshot instead replaces that group in the slot table.
 /// </summary>
 internal static class ShardFounding
 {

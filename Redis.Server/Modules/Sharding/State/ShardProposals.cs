@@ -4,7 +4,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Proposes the module's entries on the leader. Any thread.</summary>
+/// <summary>Proposes the module's entries on the leader. Thread-safe.</summary>
 internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, ShardState state)
 {
     /// <summary>Returns null once the entry is applied, or an error reply.</summary>

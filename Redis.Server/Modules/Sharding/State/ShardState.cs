@@ -7,14 +7,14 @@ internal enum Fence : byte
 {
     None = 0,
 
-    /// <summary>It was restored from an old snapshot, and has not heard from all other groups.</summary>
+    /// <summary>The group was restored from an old snapshot, and has not yet caught up with all other groups.</summary>
     Restored = 1,
 
-    /// <summary>It imports its first slots, and has not caught up with the coordinator.</summary>
+    /// <summary>The group is importing its first slots, and has not caught up with the coordinator.</summary>
     Joining = 2,
 
     /// <summary>
-    /// It was restored while slots were migrating away, and cannot tell which of their keys had moved.
+    /// The group was restored while slots were migrating away, and cannot tell which of their keys had moved.
     /// </summary>
     MigratingSlots = 3,
 }
@@ -56,14 +56,15 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Raised when there is something to send to the other groups.</summary>
     public event Action? Changed;
 
-    /// <summary>Null while this group is alone and has all slots. Any thread.</summary>
+    /// <summary>Null while this group is alone and has all slots. Thread-safe.</summary>
     public ShardTable? Table => _table;
 
-    /// <summary>Whether the table has other groups. Any thread.</summary>
+    /// <summary>Whether the table has other groups. Thread-safe.</summary>
     public bool HasOthers => _table is { Groups.Count: > 1 };
 
     /// <summary>
-    /// Rises with each change of the slots. REPLACEIF compares it, so a delayed request changes nothing.
+    /// Increases with each change of the slots. REPLACEIF carries the revision that its sender has read, so a delayed
+    /// request changes nothing.
     /// </summary>
     public long Revision { get; private set; }
 
@@ -74,7 +75,7 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Whether the group may lack changes that other groups have acknowledged.</summary>
     public bool IsCatchingUp => Fence is Fence.Restored or Fence.Joining;
 
-    /// <summary>Why no key may be sent to another group; null if keys may.</summary>
+    /// <summary>The error reply while this group must not migrate keys; otherwise null.</summary>
     public string? MigrationRefusal =>
         IsRestored ? RestoredError : Fence == Fence.MigratingSlots ? UnfinishedMoveError : null;
 
@@ -166,8 +167,8 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     /// <summary>
-    /// The restore tool has assigned the slots already. The backup adds which keys of migrating slots may have an
-    /// outdated copy at the target.
+    /// Loads the migration state from a backup. The restore tool has assigned the slots already, so the backup only
+    /// supplies the keys of migrating slots of which the target may have an outdated copy.
     /// </summary>
     public void RestoreBackup(RdbExtras extras)
     {
@@ -183,7 +184,9 @@ internal sealed class ShardState : ISnapshotPart
     private static ShardTable WithAllSlots(string ownId) =>
         ShardTable.Of(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
 
-    /// <summary>Loads the migration state from a file, and returns the rest of the field.</summary>
+    /// <summary>
+    /// Loads the migrating keys and the import numbers from an RDB file, and returns the other values stored there.
+    /// </summary>
     private (long Revision, ShardTable? Table, Fence Fence) Read(RdbExtras extras)
     {
         (long, ShardTable?, Fence) read = default;
@@ -213,7 +216,8 @@ internal sealed class ShardState : ISnapshotPart
         (_table ?? WithAllSlots(ownId)).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
 
     /// <summary>
-    /// An operator's REPLACE is forced, and lifts any fence. The reshard tool's REPLACEIF does neither.
+    /// Replaces the slot table. An operator's REPLACE is forced, and clears <see cref="Fence"/>. The reshard tool's
+    /// REPLACEIF does neither.
     /// </summary>
     private string Replace(ref ShardReader reader, bool isForced)
     {
@@ -259,7 +263,8 @@ internal sealed class ShardState : ISnapshotPart
     {
         if (id == known.Own.Id && HasOthers)
         {
-            // Leftover keys of other groups' slots would be served if such a slot has come back since the snapshot.
+            // Delete leftover keys of other groups' slots. If such a slot has moved back to this group since the
+            // snapshot, the outdated keys would otherwise be served.
             Fence = Fence.Restored;
             RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
             if (HasFences)
@@ -339,7 +344,8 @@ internal sealed class ShardState : ISnapshotPart
         // Keys left behind when a slot was given away are outdated once the slot is imported again.
         RemoveKeysOf(slot => before?.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
 
-        // This node will not see changes to a slot that leaves, and clients also cache that a key does not exist.
+        // Invalidate client-side caches, because this node will not see changes to a slot that moves away. Invalidating
+        // the slot's keys is not enough: clients also cache that a key does not exist.
         if (_context.Invalidations.IsActive && Enumerable.Range(0, KeySlot.Count).Any(Departs))
             _context.Invalidations.InvalidateAll();
 
@@ -424,7 +430,7 @@ internal sealed class ShardState : ISnapshotPart
             Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
     }
 
-    /// <summary>Ends the waits for keys that are now served by another group.</summary>
+    /// <summary>Redirects clients that are blocked on keys which another group now serves.</summary>
     private void RedirectBlockedClients()
     {
         if (_table is not null)

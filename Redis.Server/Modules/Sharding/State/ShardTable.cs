@@ -12,10 +12,12 @@ internal enum SlotPlace : byte
     /// <summary>All in this group.</summary>
     Here,
 
-    /// <summary>Some are here, and the others have moved to the target. New keys are created there.</summary>
+    /// <summary>
+    /// Some keys are here, and the others have moved to the target group. New keys are created in the target group.
+    /// </summary>
     Migrating,
 
-    /// <summary>Some have moved here. Clients are served only after ASKING.</summary>
+    /// <summary>Some keys have moved here. Clients are served only after ASKING.</summary>
     Importing,
 }
 
@@ -112,7 +114,7 @@ internal sealed class ShardTable : ITopology
                 return null;
             }
 
-            owners.Versions[range.First..(range.Last + 1)].Clear(); // so that its own table wins
+            owners.Versions[range.First..(range.Last + 1)].Clear(); // so that the added group's own table wins
         }
 
         return new ShardTable(Own.Id, [.. _groups, added], owners) { Successors = Successors };
@@ -128,8 +130,9 @@ internal sealed class ShardTable : ITopology
             { Successors = Successors };
 
     /// <summary>
-    /// This table with the versioned node lists of another. REPLACE may repeat an old list, which must not lose its
-    /// version. A list with different nodes is the operator's choice, and is kept.
+    /// This table with the node lists and their versions taken from <paramref name="other"/>, so that a REPLACE that
+    /// repeats a known list does not reset the list's version. If the operator has given different nodes for another
+    /// group, the operator's list is kept.
     /// </summary>
     public ShardTable WithKnownNodes(ShardTable? other) => other is null ? this
         : new(Own.Id, [.. _groups.Select(group => other.Find(group.Id) is { } known
@@ -148,13 +151,13 @@ internal sealed class ShardTable : ITopology
 
     public ShardGroup? Serving(int slot) => Owner(slot, SlotRole.Stable) ?? Owner(slot, SlotRole.Migrating);
 
-    /// <summary>The session of the slot's migration; 0 if it is not migrating.</summary>
+    /// <summary>The id of the slot's migration session; 0 if the slot is not migrating.</summary>
     public long SessionOf(int slot) => (Owner(slot, SlotRole.Importing)?.RangeOf(slot, SlotRole.Importing)
         ?? Owner(slot, SlotRole.Migrating)?.RangeOf(slot, SlotRole.Migrating))?.Session ?? 0;
 
     /// <summary>
-    /// The <see cref="Stamp"/> of a slot's last change. A slot that never changed has version 1 at its owner and 0
-    /// elsewhere, so that the owner's table wins.
+    /// The <see cref="Stamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's table
+    /// and 0 in other tables, so that the owner's table wins.
     /// </summary>
     public long VersionOf(int slot) => _owners.Versions[slot] is not 0 and long version ? version
         : PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating ? 1 : 0;

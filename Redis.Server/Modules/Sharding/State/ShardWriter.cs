@@ -50,7 +50,10 @@ internal enum ShardAction : byte
     /// <summary>Gives a restored group its new id.</summary>
     Succeed = 14,
 
-    /// <summary>Lifts the <see cref="Fence"/>. This and all following kinds need group version 4.</summary>
+    /// <summary>
+    /// Clears the <see cref="Fence"/>, so that the group serves requests again. This and all following kinds need group
+    /// version 4.
+    /// </summary>
     Resume = 15,
 
     /// <summary>Applies changes that the coordinator has ordered.</summary>

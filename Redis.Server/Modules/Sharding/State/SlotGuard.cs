@@ -5,15 +5,16 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Decides whether a request runs in this group. It does so at the request's position in the log, so all replicas
-/// agree, and nothing is written to a slot that has moved away. It is installed only while there is a table.
+/// agree, and nothing is written to a slot that has moved away. The guard is installed only while the group has a slot
+/// table.
 /// </summary>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {
     public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
 
     /// <summary>
-    /// Refuses a change that only the coordinator may order. <see cref="Redirections"/> forwards it, so a client sees
-    /// this error only if that fails.
+    /// Refuses a change that only the coordinator may order. <see cref="Redirections"/> forwards the refused request to
+    /// the coordinator, so a client sees this error only if forwarding fails.
     /// </summary>
     public const string ForCoordinator =
         "CLUSTERDOWN The coordinator of the shard groups cannot be reached: see RAFT.SHARDGROUP COORDINATOR";
@@ -77,7 +78,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         Add(command, args);
         if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
         {
-            // Cached here before it is forwarded, so that EVALSHA works even while the coordinator is unreachable.
+            // The script is cached in this group before SCRIPT LOAD is forwarded, so that EVALSHA works even while the
+            // coordinator is unreachable.
             int replyAt = context.Reply.Length;
             context.Run(command, args);
             context.Reply.Truncate(replyAt);

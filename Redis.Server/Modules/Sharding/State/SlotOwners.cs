@@ -31,7 +31,8 @@ internal sealed class SlotOwners
     public int Assigned => Enumerable.Range(0, KeySlot.Count).Count(slot => (_stable[slot] | _migrating[slot]) != 0);
 
     /// <summary>
-    /// Gives slots to a group. Returns null, or a conflict, after which this instance must be discarded.
+    /// Gives slots to a group. Returns null on success, or the description of a conflict, after which this instance
+    /// must be discarded.
     /// </summary>
     /// <param name="group">The group's number.</param>
     /// <param name="range">The slots and the role.</param>
@@ -64,7 +65,9 @@ internal sealed class SlotOwners
 
     public void Set(int slot, SlotRole role, int group) => In(role)[slot] = (ushort)group;
 
-    /// <summary>A group's slots as ranges. Those in migration carry their session.</summary>
+    /// <summary>
+    /// A group's slots as ranges. Ranges that are being migrated carry the id of their migration session.
+    /// </summary>
     public List<SlotRange> RangesOf(int group, Func<int, long> sessionOf)
     {
         List<SlotRange> ranges = [];

@@ -8,7 +8,8 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 /// <remarks>
 /// A slot's changes are ordered by the logs of its owners: the source begins a migration, and the target ends it. Each
-/// gives the slot a version above the previous one (<see cref="Stamp"/>). Only operators' commands can conflict.
+/// of these changes gives the slot a version above the previous one (<see cref="Stamp"/>). Only operators' commands can
+/// conflict.
 /// </remarks>
 internal static class TableMerge
 {
@@ -21,7 +22,7 @@ internal static class TableMerge
 
     /// <summary>
     /// REPLACEIF, whose sender may know less than this group. Only a slot's owner may give it away, and only its target
-    /// may complete a migration. Other slots are taken over only if they have no version yet.
+    /// may complete a migration. The given owners of other slots are accepted only if those slots have no version yet.
     /// </summary>
     public static ShardTable Request(ShardTable known, ShardTable given, long version) => Combine(given, known, slot =>
     {
@@ -49,7 +50,8 @@ internal static class TableMerge
         return !IsAhead(received, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
             : Combine(known, received, slot =>
             {
-                // A slot that this group serves never becomes unassigned: it keeps the slot, with a higher version.
+                // A slot that this group serves never becomes unassigned: the group keeps the slot, and raises its
+                // version.
                 long version = received.VersionOf(slot);
                 return version <= known.VersionOf(slot) ? (false, known.VersionOf(slot))
                     : received.Serving(slot) is null && known.Serves(slot) ? (false, version + 1) : (true, version);
@@ -69,7 +71,9 @@ internal static class TableMerge
     /// <param name="table">The table to change.</param>
     /// <param name="id">The old id.</param>
     /// <param name="successor">The new id.</param>
-    /// <param name="resetsNodes">Whether the versions of its node list start again, as its log does.</param>
+    /// <param name="resetsNodes">
+    /// Whether to reset the version of the group's node list, because the group's log starts again.
+    /// </param>
     public static ShardTable Succeed(ShardTable table, string id, string successor, bool resetsNodes)
     {
         Dictionary<string, string> successors = table.Successors.Where(pair => pair.Key != successor)
