@@ -13,7 +13,9 @@ namespace Raft.Core;
 /// </param>
 public sealed record Member(int Id, bool IsVoter, string Address, long StoreId = 0)
 {
-    /// <summary>The intended role. A member with the role of a voter has no vote until it has caught up.</summary>
+    /// <summary>
+    /// The intended role. Even with the role Voter, <see cref="IsVoter"/> is false until the member has caught up.
+    /// </summary>
     public MemberRole Role { get; init; } = MemberRole.Voter;
 
     /// <summary>Which of the two quorums of a joint configuration the member counts in; otherwise Always.</summary>

@@ -26,7 +26,7 @@ internal sealed class Compaction(RaftState state)
             state.Log.CompactThrough(new EntryId(state.Log.TermAt(through), through));
     }
 
-    /// <summary>Discards entries even if followers need them. Returns false unless a snapshot has them.</summary>
+    /// <summary>Discards entries even if followers need them. Returns false if no snapshot covers them.</summary>
     public bool Discard(long through)
     {
         if (through > (state.Snapshot?.Id.Last.Index ?? 0))

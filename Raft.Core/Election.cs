@@ -30,9 +30,9 @@ internal sealed class Election
         _state = state;
         bool isAlone = state.IsVoter && state.Configuration.Members.Count(member => member.IsVoter) == 1;
 
-        // With lease reads, a leader may hold a lease that this server granted before it restarted, so wait one
-        // election timeout. A sole voter must wait too, unless it never had a peer: that leader may have removed
-        // itself.
+        // With lease reads, a leader may hold a lease that this server granted before it restarted, so this server
+        // neither votes nor campaigns for one election timeout. A sole voter must wait too, unless it never had a peer:
+        // the lease may belong to a leader that has since removed itself from the cluster.
         bool hadPeers = state.Configuration.UsedIds.Count > 1;
         _refuseUntil = state.Options.LeaseReads && (!isAlone || hadPeers)
             ? state.Options.ElectionTimeout : TimeSpan.Zero;
@@ -63,8 +63,9 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Schedules an early pre-vote because the connection to the leader closed. With lease reads the follower must
-    /// still wait one election timeout, so only the longer timeout for an idle leader is cancelled.
+    /// Schedules an early pre-vote because the connection to the leader closed. With lease reads there is no early
+    /// pre-vote, because the leader's lease may still be valid. The follower then only cancels the extended timeout
+    /// that it had granted to an idle leader.
     /// </summary>
     public void SuspectLeader()
     {
@@ -81,7 +82,7 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Starts a pre-vote unless leader stickiness forbids it: the rule covers a server's own vote too.
+    /// Starts a pre-vote unless leader stickiness forbids it. A candidate votes for itself, so stickiness applies.
     /// </summary>
     public void PreVoteUnlessSticky(string reason)
     {
@@ -119,12 +120,12 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Handles RequestVote. The candidate need not be a member of this server's configuration, because its own may be
-    /// newer (thesis, section 4.2.2).
+    /// Handles RequestVote. The candidate need not be a member of this server's configuration, because the candidate's
+    /// configuration may be newer (thesis, section 4.2.2).
     /// </summary>
     public void Receive(int from, in VoteRequest request)
     {
-        // Leadership is transferred only to voters, so a removed server cannot depose the leader with that flag.
+        // Leadership is transferred only to voters, so a removed server cannot depose the leader by setting IsTransfer.
         bool isVoter = _state.Configuration.Find(request.Candidate) is { IsVoter: true };
         bool isTransfer = request.IsTransfer && isVoter;
         if (isVoter)
@@ -174,8 +175,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// A voter has lost contact with the leader. A leader resumes normal heartbeats to it; a follower stops granting an
-    /// idle leader the longer timeout.
+    /// Called when a voter requests votes, which shows that it has lost contact with the leader. If this server leads,
+    /// it resumes normal heartbeats to that voter. Otherwise it stops granting an idle leader the extended timeout.
     /// </summary>
     private void OnVoterLostLeader(int voter)
     {
@@ -216,6 +217,7 @@ internal sealed class Election
         }
     }
 
+    /// <summary>Whether a voter has refused this server's current pre-vote.</summary>
     private bool HasRefused(int voter) =>
         _state.Role == RaftRole.PreCandidate && _votes.TryGetValue(voter, out bool isGranted) && !isGranted;
 
@@ -297,8 +299,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Campaigns early if the candidate's log is less up to date than this server's, since it may be unable to win. The
-    /// candidate is first given enough time to finish its election.
+    /// Campaigns early if the candidate's log is less up to date than this server's, because that candidate may be
+    /// unable to win. The candidate is first given enough time to finish its election.
     /// </summary>
     private void CampaignIfMoreUpToDate(in VoteRequest request)
     {
@@ -311,8 +313,9 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Breaks the tie between two simultaneous pre-candidates: the more up-to-date log continues, or else the lower id.
-    /// Otherwise each would vote for itself, and without the failed leader's vote neither would win.
+    /// Breaks the tie between two simultaneous pre-candidates: the one with the more up-to-date log continues, or with
+    /// equal logs the one with the lower id. Otherwise each would vote for itself, and without the failed leader's vote
+    /// neither would win.
     /// </summary>
     private void BreakPreVoteTie(in VoteRequest request)
     {

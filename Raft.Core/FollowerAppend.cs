@@ -45,7 +45,8 @@ internal sealed class FollowerAppend(RaftState state)
     }
 
     /// <summary>
-    /// Records the round of an AppendEntries or InstallSnapshot request, and resets the state in a new term.
+    /// Records the heartbeat round number of an AppendEntries or InstallSnapshot request, which replies echo to the
+    /// leader. In a new term, first discards what was known about the previous leader.
     /// </summary>
     /// <returns>Whether the round is new.</returns>
     public bool RecordRound(long round)

@@ -41,9 +41,10 @@ internal sealed class FollowerReads(RaftState state)
     }
 
     /// <summary>
-    /// Resends the request, since it or its reply may be lost. The request also probes an idle leader that is in doubt,
-    /// which makes it contact the voters. It is repeated too while confirmed reads wait for entries, because the leader
-    /// may since have found this server's disk wiped and will send none.
+    /// Resends the read-index request in three cases. The request or its reply may have been lost. An idle leader is
+    /// suspected to have failed, and the request makes it contact the voters. Or confirmed reads have waited for
+    /// entries for an election timeout: the leader may have found this server's disk wiped, and then sends no entries
+    /// but says so in its reply.
     /// </summary>
     public void Periodic()
     {

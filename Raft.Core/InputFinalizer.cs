@@ -29,7 +29,7 @@ internal sealed class InputFinalizer(
         state.NotifyStateChange();
     }
 
-    /// <summary>Begins a confirmation round for the reads that wait.</summary>
+    /// <summary>Begins a heartbeat round, which confirms this server's leadership for the waiting reads.</summary>
     public void BeginRound()
     {
         leaderReads.JoinRound(state.Leadership!.Round + 1);

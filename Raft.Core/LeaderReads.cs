@@ -57,8 +57,9 @@ internal sealed class LeaderReads(RaftState state)
         Batch batch = CreateBatch(from, request.ReadId);
         if (leadership.IsMajorityWith(peer))
         {
-            // The follower was in this term after its reads arrived, and the two servers form a majority. So no later
-            // leader had committed anything by then, and no round is needed.
+            // The follower sent this request in the current term after its reads arrived, and it forms a majority with
+            // this leader. So no later leader can have committed anything before those reads, and no heartbeat round is
+            // needed.
             Reply(batch);
         }
         else
@@ -94,8 +95,9 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>
-    /// Releases the reads that were requested before the entry at <paramref name="index"/> was proposed. The majority
-    /// that committed the entry followed this leader after those reads, which confirms them as a round would.
+    /// Releases the reads that were requested before the entry at <paramref name="index"/> was proposed. A majority has
+    /// stored that entry, so it still accepted this leader after the reads arrived. That confirms the reads just as a
+    /// heartbeat round would.
     /// </summary>
     public void ReleaseBefore(long index)
     {

@@ -71,8 +71,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Returns the time until the next heartbeat is due, or at most <paramref name="usual"/> unless the leader is idle
-    /// and all peers are quiescent.
+    /// Returns the time until the next heartbeat is due. The result exceeds <paramref name="usual"/>, the normal tick
+    /// interval, only if the leader is idle and all peers have accepted the idle heartbeat interval.
     /// </summary>
     public TimeSpan UntilDue(TimeSpan usual)
     {
@@ -311,7 +311,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             : default;
         if (entries.IsEmpty && withEntries && peer.Next <= end)
         {
-            // The entry is damaged. The reply to the next heartbeat leads to another attempt.
+            // The entry is damaged on this leader's disk. The peer's reply to the next heartbeat triggers another
+            // attempt.
             peer.BecomeProbe(peer.Next);
             peer.IsProbeSent = true;
             return;

@@ -66,8 +66,9 @@ internal sealed class Leadership
         _isVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_reached.Length) <= 2;
 
     /// <summary>
-    /// The last index sent to any voter. Syncing the leader's log beyond it cannot advance the commit index yet. With
-    /// witnesses this is the last index of the log, because they are sent only synced entries.
+    /// Returns the last index sent to any voter. Syncing the leader's log beyond that index cannot advance the commit
+    /// index yet. If there are witnesses, returns <paramref name="last"/>, the end of the log: a witness is sent an
+    /// entry only after the leader has synced it.
     /// </summary>
     public long SentToVoter(long last)
     {
@@ -180,8 +181,9 @@ internal sealed class Leadership
     public TimeSpan LastRoundStart { get; private set; }
 
     /// <summary>
-    /// Whether <see cref="MarkRound"/> may be used for an optional purpose. Only a limited number of start times are
-    /// kept, and the lease is lost if that of the confirmed round is overwritten.
+    /// Whether <see cref="MarkRound"/> may be called for something that can wait, such as a latency measurement. Only
+    /// the start times of the latest rounds are kept. Too many unconfirmed rounds would overwrite the start time of the
+    /// confirmed round, which the lease depends on.
     /// </summary>
     public bool MayMarkRound => Round - ConfirmedRound < RememberedRounds / 2;
 
@@ -209,7 +211,7 @@ internal sealed class Leadership
         return least;
     }
 
-    /// <summary>The latest time since which a majority of the voters has responded.</summary>
+    /// <summary>The latest time T such that a majority of the voters has responded at or after T.</summary>
     public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
 
     /// <summary>

@@ -66,9 +66,9 @@ internal sealed class LeadershipTransfer(RaftState state)
         Peer? best = null;
         foreach (Peer peer in state.Leadership!.Peers)
         {
-            bool answers = peer is { IsVoter: true, IsWiped: false, IsWitness: false }
+            bool isEligible = peer is { IsVoter: true, IsWiped: false, IsWitness: false }
                 && peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
-            if (answers && (best is null || IsBetter(peer, best)))
+            if (isEligible && (best is null || IsBetter(peer, best)))
                 best = peer;
         }
 

@@ -1,6 +1,8 @@
 namespace Raft.Core;
 
-/// <summary>The kind of a log entry. The values are stored on disk and sent on the wire; never change them.</summary>
+/// <summary>
+/// The kind of a log entry. The values are stored on disk and sent to peers, so they must not change.
+/// </summary>
 public enum EntryType : byte
 {
     /// <summary>A command for the state machine, opaque to Raft.</summary>

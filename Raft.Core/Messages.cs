@@ -110,8 +110,8 @@ public readonly record struct ReadIndexRequest(long Term, long ReadId);
 public readonly record struct ReadIndexReply(long Term, long ReadId, long Index)
 {
     /// <summary>
-    /// The index sent to a member whose disk was wiped. It is sent no entries, so it must fail its reads. After -1 a
-    /// follower retries instead, as older releases do for every negative index.
+    /// The value of Index for a member whose disk was wiped. The leader sends such a member no entries, so the member
+    /// must fail its reads. The value -1 makes a follower retry instead. Older releases retry after any negative value.
     /// </summary>
     internal const long Wiped = -2;
 }

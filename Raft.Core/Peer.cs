@@ -50,7 +50,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The highest index known to be durable on the peer (matchIndex).</summary>
     public long Match { get; private set; }
 
-    /// <summary>The last entry that the peer's disk ever acknowledged. It is kept if the peer loses entries.</summary>
+    /// <summary>
+    /// The last entry that the peer ever acknowledged under its current store id. Unlike <see cref="Match"/>, it is not
+    /// reset when the peer loses entries.
+    /// </summary>
     public EntryId Acknowledged { get; private set; } = acknowledged;
 
     /// <summary>The latest round in which the peer acknowledged <see cref="Match"/>.</summary>
@@ -83,6 +86,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>Whether the connection closed and the peer has not replied since.</summary>
     public bool IsDisconnected { get; private set; }
 
+    /// <summary>The highest heartbeat round number that the peer has echoed in a reply.</summary>
     public long AnsweredRound { get; private set; }
 
     /// <summary>The commit index last sent to the peer; 0 if that message may have been lost.</summary>
@@ -91,7 +95,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>Whether to send the peer the commit index as soon as it is in the Replicate state.</summary>
     public bool AwaitsCommitIndex { get; set; }
 
-    /// <summary>The last read index given to the peer. Its reads wait until it learns that this is committed.</summary>
+    /// <summary>
+    /// The last read index given to the peer. The peer's reads wait until the peer learns that this index is committed.
+    /// </summary>
     public long ReadIndex { get; set; }
 
     /// <summary>The number of unacknowledged requests that carry entries.</summary>
@@ -162,7 +168,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public bool IsNewQuiescenceRequest => _quiescenceRound == 0 || IsQuiescent;
 
-    /// <summary>Whether the peer is quiescent and a tick has recorded its last reply, so it needs no timer.</summary>
+    /// <summary>
+    /// Whether the leader may sleep until this peer's next idle heartbeat: the peer is quiescent, and
+    /// <see cref="Tick"/> has already recorded its last reply.
+    /// </summary>
     public bool NeedsNoTimer => IsQuiescent && !_repliedThisTick;
 
     public void RequestQuiescence(long round) => (_quiescenceRound, IsQuiescent) = (round, false);

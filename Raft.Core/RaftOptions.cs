@@ -86,7 +86,10 @@ public sealed record RaftOptions
     /// </summary>
     public int KeptEntries { get; init; } = 10_000;
 
-    /// <summary>The most payload bytes of those <see cref="KeptEntries"/>. 0 or more, default 16 MiB.</summary>
+    /// <summary>
+    /// Limits the total payload size of the entries that <see cref="KeptEntries"/> keeps in the log. 0 or more, default
+    /// 16 MiB.
+    /// </summary>
     public long KeptBytes { get; init; } = 16 * 1024 * 1024;
 
     /// <summary>

@@ -377,8 +377,8 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Reports that the log is durable up to an entry. After a truncation, the host must not report a write that was
-    /// made to the removed indexes before it.
+    /// Reports that the log is durable up to an entry. If the log was truncated while a sync was running, the host must
+    /// not report that sync for the truncated indexes.
     /// </summary>
     /// <param name="synced">The last durable entry. It is ignored if the log no longer contains it.</param>
     public void LogSynced(EntryId synced)
@@ -600,8 +600,8 @@ public sealed class RaftServer
 
     /// <summary>
     /// Reports that the state machine's state is wrong. This server steps down, and neither campaigns nor applies
-    /// entries until it has installed a snapshot that holds all that it has applied. It still votes and stores entries.
-    /// The host must have the leader call <see cref="SendSnapshot"/>.
+    /// entries until it has installed a snapshot that covers every entry already applied. It still votes and stores
+    /// entries. The host must have the leader call <see cref="SendSnapshot"/>.
     /// </summary>
     /// <param name="reason">A short description of the cause, for logging.</param>
     public void RequireSnapshot(string reason)

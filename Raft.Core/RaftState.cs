@@ -55,8 +55,8 @@ internal sealed class RaftState
 
     /// <summary>
     /// An entry that this server acknowledged but no longer has, because it was restored from an older copy of its
-    /// data. Until it has caught up, it does not campaign and votes as if its log ended here (Raft paper, section
-    /// 5.4.1). Otherwise it could elect a leader that lacks a committed entry.
+    /// data. Until it has caught up, it does not campaign and votes as if its log still ended with this entry (Raft
+    /// paper, section 5.4.1). Otherwise it could elect a leader that lacks a committed entry.
     /// </summary>
     public EntryId LostEntry { get; private set; }
 
@@ -330,7 +330,10 @@ internal sealed class RaftState
     public bool Holds(EntryId id) =>
         id.Index >= Log.Base.Index && id.Index <= Log.Last.Index && Log.TermAt(id.Index) == id.Term;
 
-    /// <summary>Whether a snapshot up to an entry replaces a faulty state without undoing an entry.</summary>
+    /// <summary>
+    /// Whether the state machine is faulty and a snapshot that ends at <paramref name="last"/> can replace its state.
+    /// The snapshot must cover every delivered entry, or installing it would roll the state back.
+    /// </summary>
     public bool IsRepairedBy(EntryId last) => NeedsSnapshot && last.Index >= Delivered;
 
     /// <summary>Replaces the log up to the last entry of a snapshot that the host has installed.</summary>

@@ -3,7 +3,10 @@ namespace Raft.Core;
 /// <summary>The progress of a snapshot transfer to one peer.</summary>
 internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
 {
-    /// <summary>A reply that echoes this round or a later one carries the peer's current offset.</summary>
+    /// <summary>
+    /// The heartbeat round number of the latest query for the peer's offset. Only a reply that echoes this number or a
+    /// higher one carries the current offset.
+    /// </summary>
     private long _askedRound;
 
     public RaftSnapshot Snapshot { get; } = snapshot;

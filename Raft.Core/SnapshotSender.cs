@@ -6,7 +6,7 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class SnapshotSender(RaftState state)
 {
-    /// <summary>Starts sending the latest snapshot by asking the peer how much of it it already has.</summary>
+    /// <summary>Starts sending the latest snapshot by asking the peer how many bytes of it are already there.</summary>
     public void Begin(Peer peer)
     {
         peer.BecomeSnapshot(

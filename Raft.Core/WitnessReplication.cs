@@ -6,9 +6,9 @@ namespace Raft.Core;
 /// surviving voters would block every election.
 /// </summary>
 /// <remarks>
-/// An entry is therefore sent to witnesses only once it is durable on every full voter that keeps up, so that any of
-/// them can win. A voter that is disconnected, or lags for an election timeout, is no longer waited for and cannot win
-/// until it has caught up.
+/// An entry is therefore sent to witnesses only once it is durable on every non-witness voter that is not lagging, so
+/// that any of those voters can win an election. A voter that is disconnected, or lags for an election timeout, is no
+/// longer waited for and cannot win until it has caught up.
 /// </remarks>
 internal sealed class WitnessReplication(RaftState state)
 {
@@ -18,17 +18,17 @@ internal sealed class WitnessReplication(RaftState state)
     public long Limit()
     {
         long limit = state.Synced;
-        long latest = state.Committed;
+        long heldByRemainingVoter = state.Committed;
         foreach (Peer peer in state.Leadership!.Peers)
         {
             if (!peer.IsVoter || peer.IsWitness || peer.IsWiped || peer.IsDisconnected)
                 continue;
 
-            bool answers = peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
-            if (answers && peer.Vote != MemberVote.Outgoing)
-                latest = Math.Max(latest, peer.Match);
+            bool isResponsive = peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
+            if (isResponsive && peer.Vote != MemberVote.Outgoing)
+                heldByRemainingVoter = Math.Max(heldByRemainingVoter, peer.Match);
 
-            if (answers && peer.Match >= peer.CatchUpTarget)
+            if (isResponsive && peer.Match >= peer.CatchUpTarget)
                 peer.BeginCatchUpRound(state.Log.Last.Index, state.Now);
 
             if (state.Now - peer.CatchUpBegan < state.Options.ElectionTimeout)
@@ -36,8 +36,8 @@ internal sealed class WitnessReplication(RaftState state)
         }
 
         // A leader that is being removed cannot be re-elected, so a remaining voter must have the entry too.
-        bool stays = state.Configuration.Find(state.NodeId) is { IsVoter: true, Vote: not MemberVote.Outgoing };
-        return stays ? limit : Math.Min(limit, latest);
+        bool remainsVoter = state.Configuration.Find(state.NodeId) is { IsVoter: true, Vote: not MemberVote.Outgoing };
+        return remainsVoter ? limit : Math.Min(limit, heldByRemainingVoter);
     }
 
     /// <summary>

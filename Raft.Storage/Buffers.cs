@@ -10,7 +10,7 @@ internal static class Buffers
 {
     private const int LargestPooled = 4 * 1024 * 1024;
 
-    /// <summary>Returns an uninitialized buffer of at least the given length.</summary>
+    /// <summary>Rents an uninitialized buffer of at least the given length.</summary>
     public static byte[] Rent(int length) =>
         length <= LargestPooled ? ArrayPool<byte>.Shared.Rent(length) : GC.AllocateUninitializedArray<byte>(length);
 

@@ -17,6 +17,8 @@ internal sealed class FreeSpaceTracker
     private readonly long _reserve;
     private long _grown;
     private long _refreshedAt;
+
+    // The value of _grown at which the disk would be full.
     private long _end;
 
     public FreeSpaceTracker(DataDirectory directory, RaftLogOptions options)
@@ -27,7 +29,7 @@ internal sealed class FreeSpaceTracker
         _reserve = Math.Min(options.Reserve, Free / 2);
     }
 
-    /// <summary>Estimated free bytes, or {long.MaxValue} if unknown. Readable from any thread.</summary>
+    /// <summary>Estimated free bytes, or <see cref="long.MaxValue"/> if unknown. Readable from any thread.</summary>
     public long Free => Volatile.Read(ref _end) is var end && end == long.MaxValue
         ? end : Math.Max(0, end - Volatile.Read(ref _grown));
 

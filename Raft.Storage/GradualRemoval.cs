@@ -7,8 +7,9 @@ namespace Raft.Storage;
 /// the log's syncs for about 50 ms per 100 MB.
 /// </summary>
 /// <remarks>
-/// The file is kept under a temporary hard link meanwhile. If the process were killed, the kernel would free an
-/// unlinked file before closing the sockets, and the other members would be slow to notice that the leader is dead.
+/// The file is kept under a temporary hard link meanwhile. Without that link, killing the process would make the kernel
+/// free the whole file before it closes the sockets, and the other members would be slow to notice that this node is
+/// dead.
 /// </remarks>
 internal sealed class GradualRemoval
 {

@@ -44,10 +44,14 @@ public interface IDisk
     /// <summary>Makes creations, renames and removals in a directory durable.</summary>
     void SyncDirectory(string path);
 
-    /// <summary>Returns the free bytes of the directory's file system, or {long.MaxValue} if unknown.</summary>
+    /// <summary>
+    /// Returns the free bytes of the directory's file system, or <see cref="long.MaxValue"/> if unknown.
+    /// </summary>
     long FreeBytes(string directory) => long.MaxValue;
 
-    /// <summary>Returns the total bytes of the directory's file system, or {long.MaxValue} if unknown.</summary>
+    /// <summary>
+    /// Returns the total bytes of the directory's file system, or <see cref="long.MaxValue"/> if unknown.
+    /// </summary>
     long TotalBytes(string directory) => long.MaxValue;
 
     /// <summary>

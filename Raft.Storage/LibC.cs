@@ -80,9 +80,9 @@ internal static partial class LibC
     /// <summary>Whether the file is known to have exactly one hard link. Linux only.</summary>
     public static bool HasSingleLink(SafeFileHandle file)
     {
-        const int ofDescriptor = 0x1000, links = 4;
+        const int atEmptyPath = 0x1000, links = 4;
         Span<uint> status = stackalloc uint[64]; // struct statx: [0] is stx_mask, [4] is stx_nlink
-        return Status(file, "", ofDescriptor, links, status) == 0 && (status[0] & links) != 0 && status[4] == 1;
+        return Status(file, "", atEmptyPath, links, status) == 0 && (status[0] & links) != 0 && status[4] == 1;
     }
 
     /// <summary>
@@ -91,10 +91,10 @@ internal static partial class LibC
     /// </summary>
     public static bool IsOpenExclusively(SafeFileHandle file)
     {
-        const int setSignal = 10, urgent = 23, setLease = 1024, write = 1, none = 2;
+        const int setSignal = 10, sigUrg = 23, setLease = 1024, write = 1, none = 2;
 
         // An open during the lease raises a signal. Select SIGURG, because the default SIGIO would kill this process.
-        return Control(file, setSignal, urgent) == 0 && Control(file, setLease, write) == 0
+        return Control(file, setSignal, sigUrg) == 0 && Control(file, setLease, write) == 0
             && Control(file, setLease, none) == 0;
     }
 

@@ -27,7 +27,10 @@ internal enum RecordKind : byte
     /// <summary>All entries are discarded, and the log continues after this id.</summary>
     Reset = 19,
 
-    /// <summary>Only records that everything before it is durable. Written when the log goes idle or closes.</summary>
+    /// <summary>
+    /// A record without data, whose header proves to recovery that the earlier records were durable. Written when the
+    /// log goes idle or closes.
+    /// </summary>
     Mark = 20,
 }
 

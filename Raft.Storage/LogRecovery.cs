@@ -23,6 +23,8 @@ internal sealed class LogRecovery
     private readonly RaftLogOptions? _options;
     private EntryId _base;
     private bool _hasStart;
+
+    // The highest position that any record's header reports as durable.
     private LogPosition _proven;
     private LogPosition _end;
 

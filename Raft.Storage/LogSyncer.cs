@@ -204,7 +204,9 @@ internal sealed class LogSyncer : IDisposable
     }
 
     /// <summary>
-    /// Seals the records of a block and writes them in as few writes as segments and referenced payloads allow.
+    /// Seals the records of a block and writes them in as few calls as possible. A new segment needs a separate write,
+    /// and so does a large payload, which the batch references instead of copying. Sealing adds the durable position
+    /// and the checksum to a record's header.
     /// </summary>
     private void WriteBlock(Span<byte> block)
     {

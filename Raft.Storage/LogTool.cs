@@ -114,7 +114,7 @@ public static class LogTool
     }
 
     /// <summary>Reads a metadata file, and repairs nothing.</summary>
-    /// <returns>The metadata, and whether both of its copies have it.</returns>
+    /// <returns>The metadata, and whether both copies in the file are intact and agree.</returns>
     /// <exception cref="StorageException">Both copies are damaged, or of a newer format.</exception>
     [Experimental(LowLevelApi.Id)]
     public static (Metadata Current, bool IsWhole) ReadMetadata(string path) => MetadataFile.Inspect(Disk, path);

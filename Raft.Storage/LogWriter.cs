@@ -114,7 +114,7 @@ internal sealed class LogWriter
             Put(RecordKind.Mark, _last, 0, default);
     }
 
-    /// <summary>Makes sure that further records go into a later segment than this one.</summary>
+    /// <summary>Makes sure that further records go into a segment after <paramref name="segment"/>.</summary>
     public void EndSegment(uint segment)
     {
         lock (_gate)

@@ -1,9 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The frames of <see cref="StateDigests"/>, little-endian. A digest is a flag that says whether there is one (1 byte),
-/// its version (8), its value (16, the high half first) and its cost in ticks (8). A list of members is a count and the
-/// ids (4 each).
+/// Encodes and decodes the frames of <see cref="StateDigests"/>. Numbers are little-endian. A digest is a flag that
+/// says whether there is one (1 byte), its version (8), its value (16, the high half first) and its cost in ticks (8).
+/// A list of members is a count and the ids (4 each).
 /// </summary>
 internal static class DigestCodec
 {
@@ -12,7 +12,7 @@ internal static class DigestCodec
     /// <summary>Writes a frame that has no fields.</summary>
     public static void WriteEmpty(IFrameQueue? queue, PeerFrame kind) => Write(queue, kind, []);
 
-    /// <summary>The leader's term and the index.</summary>
+    /// <summary>Writes a request: the leader's term, and the log index at which to compute the digest.</summary>
     public static void WriteRequest(IFrameQueue? queue, long term, long index)
     {
         byte[] body = new byte[8 + 8];
@@ -20,7 +20,7 @@ internal static class DigestCodec
         Write(queue, PeerFrame.DigestRequest, body);
     }
 
-    /// <summary>The index and the digest.</summary>
+    /// <summary>Writes a reply: the log index and the digest.</summary>
     public static void WriteReply(IFrameQueue? queue, long index, ComputedDigest? digest)
     {
         byte[] body = new byte[8 + DigestSize];
@@ -28,7 +28,10 @@ internal static class DigestCodec
         Write(queue, PeerFrame.DigestReply, body);
     }
 
-    /// <summary>The outcome (1 byte), the index, who agrees, who differs, the majority's digest, the cost.</summary>
+    /// <summary>
+    /// Writes a verdict: the outcome (1 byte), the log index, the members that agree, the members that differ, the
+    /// majority's digest, and the highest cost in ticks.
+    /// </summary>
     public static void WriteVerdict(IFrameQueue? queue, DigestVerdict verdict)
     {
         (ComparisonOutcome outcome, long index, IReadOnlyList<int> agreeing, IReadOnlyList<int> differing) =

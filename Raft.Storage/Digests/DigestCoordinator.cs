@@ -4,14 +4,15 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// The leader's side of <see cref="StateDigests"/>: starts comparisons, decides them, and sends a snapshot to a member
-/// that has diverged. Used within a step.
+/// that has diverged. Used under the consensus lock.
 /// </summary>
 internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, IDigestSource source, IPeerLinks links)
 {
     // The pause after a comparison is at least this multiple of its cost, so digests take 0.5 % of one core at most.
     private const int PauseFactor = 200;
 
-    // Followers get this many election timeouts, or this multiple of the time that the leader's own digest took.
+    // After computing its own digest, the leader waits for the followers' digests for this multiple of the election
+    // timeout or of the time that its own digest took, whichever is longer.
     private const int PatienceFactor = 5;
 
     // For each member that waits for a snapshot, the last entry that the snapshot must hold.
@@ -59,16 +60,23 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
         }
     }
 
-    /// <summary>Called on every member, so that a new leader keeps the pace.</summary>
+    /// <summary>
+    /// Records when a comparison ended and what it cost. Called on every member, so that a newly elected leader also
+    /// observes the pause before the next comparison.
+    /// </summary>
     public void OnVerdict(DigestVerdict verdict)
     {
         (_endedAt, _pause) = (Now, (long)(verdict.Cost.TotalMilliseconds * PauseFactor));
 
-        // A difference is checked again even if the cluster is idle, which shows when it is gone.
+        // After a difference was found, compare again even if the log has not grown, to find out whether the difference
+        // has been repaired.
         _comparedIndex = verdict.Comparison.Differing.Count == 0 ? verdict.Comparison.Index : 0;
     }
 
-    /// <summary>Advances the reload of a diverged member, which repeats its request until it has a snapshot.</summary>
+    /// <summary>
+    /// Handles a diverged member's request for a snapshot. The member repeats the request until it has one, and each
+    /// call does the next step: verify the leader's own state, take a recent enough snapshot, send it.
+    /// </summary>
     public void OnReloadWanted(RaftServer server, int member)
     {
         if (server.Role != RaftRole.Leader
@@ -112,8 +120,8 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
     }
 
     /// <summary>
-    /// Chooses the last index of the log. The request precedes all later entries on each link, so no member can have
-    /// applied beyond it.
+    /// Starts a comparison at the last index of the log. On each link the request is sent before any later entry, so no
+    /// member has applied beyond that index when the request arrives.
     /// </summary>
     private void Begin(RaftServer server)
     {

@@ -3,9 +3,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The result of a <see cref="DigestRound"/>, which the leader sends to all members.</summary>
-/// <param name="Comparison">Who agrees and who differs.</param>
+/// <param name="Comparison">The members that agree with the majority, and those that differ.</param>
 /// <param name="Majority">The digest of a majority of the voters, if there is one.</param>
-/// <param name="Cost">The highest cost that a member has reported.</param>
+/// <param name="Cost">The longest time that any member spent computing its digest.</param>
 internal sealed record DigestVerdict(StateComparison Comparison, ComputedDigest? Majority, TimeSpan Cost);
 
 /// <summary>The digests that a leader collects for one log index.</summary>
@@ -33,7 +33,10 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
             _digests.Add(member, computed);
     }
 
-    /// <summary>Learners are compared, but only voters make a majority. A witness has no digest.</summary>
+    /// <summary>
+    /// Finds the majority's digest and the members that differ from it. Learners are compared, but only voters make a
+    /// majority. A witness has no digest.
+    /// </summary>
     public DigestVerdict Decide()
     {
         TimeSpan cost = _digests.Values.Select(digest => digest.Cost).DefaultIfEmpty().Max();
@@ -51,10 +54,13 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         }
 
         int[] disputing = [.. _digests.Keys.Where(id => Comparable(_digests[id], isEqual: false).Length > 0)];
-        ComparisonOutcome found = disputing.Length > 0 ? ComparisonOutcome.NoMajority : ComparisonOutcome.Inconclusive;
-        return new DigestVerdict(new StateComparison(found, index, [], disputing), null, cost);
+        ComparisonOutcome result = disputing.Length > 0 ? ComparisonOutcome.NoMajority : ComparisonOutcome.Inconclusive;
+        return new DigestVerdict(new StateComparison(result, index, [], disputing), null, cost);
     }
 
+    /// <summary>
+    /// The members whose digest has the same version as the given one, and an equal or a different value.
+    /// </summary>
     private int[] Comparable(ComputedDigest digest, bool isEqual) => [.. _digests
         .Where(other => other.Value.Version == digest.Version && (other.Value.Value == digest.Value) == isEqual)
         .Select(other => other.Key)];

@@ -1,8 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// What a diverged member keeps on disk: a marker, so that a restart does not put the wrong state back into service,
-/// and copies of its files for diagnosis. There is one set of copies, so repeated divergence cannot fill the disk.
+/// The files that a member writes when its state differs from the majority's: an empty marker file, so that a restart
+/// does not put the wrong state back into service, and copies of its files for diagnosis. There is one set of copies,
+/// so repeated divergence cannot fill the disk.
 /// </summary>
 internal sealed class DivergenceFiles(RaftReplica replica)
 {
@@ -13,7 +14,8 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     private const int SnapshotPatienceMilliseconds = 60_000;
     private const int PollMilliseconds = 10;
 
-    // The copies, the new snapshot and the leader's snapshot all need space, and the log must be able to grow.
+    // Copying needs this many times the size of the snapshot and the log as free space: the copies, the new snapshot
+    // and the leader's snapshot must all fit, and the log must still be able to grow.
     private const int SpaceFactor = 5;
 
     public string Folder => Files.Directory.PathOf(FolderName);
@@ -43,7 +45,8 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     }
 
     /// <summary>
-    /// Copies the snapshot and the log, and then a new snapshot, because the fault may exist only in memory. Blocks.
+    /// Copies the snapshot and the log. Then takes a new snapshot and copies that too, because the fault may exist only
+    /// in memory. Blocks the calling thread.
     /// </summary>
     /// <exception cref="IOException">The copies are incomplete.</exception>
     public void Preserve()

@@ -15,17 +15,22 @@ public interface IDigestSource
 {
     /// <summary>
     /// Whether all members run a release that compares digests (0.3.0 or later). An older one would close the
-    /// connection. Read within a step.
+    /// connection. Read under the consensus lock.
     /// </summary>
     bool IsSupportedByAll { get; }
 
-    /// <summary>The least time between two periodic comparisons; zero disables them. Read within a step.</summary>
+    /// <summary>
+    /// The least time between two periodic comparisons; zero disables them. Read under the consensus lock.
+    /// </summary>
     TimeSpan Interval { get; }
 
     /// <summary>
     /// Captures the state, on the apply loop. The digest may be computed later, but must not see later entries. It must
     /// not depend on anything local to the node, nor on whether the state was loaded from a snapshot.
     /// </summary>
-    /// <param name="done">Call it once, on any thread but not within a step; with null if there is no digest.</param>
+    /// <param name="done">
+    /// Receives the digest, or null if there is none. Call it exactly once, on any thread, but not under the consensus
+    /// lock.
+    /// </param>
     void Compute(Action<ComputedDigest?> done);
 }

@@ -20,7 +20,9 @@ public enum ComparisonOutcome
 /// <param name="Outcome">What was found.</param>
 /// <param name="Index">The last entry in the states that were compared; 0 if no comparison took place.</param>
 /// <param name="Agreeing">The ids of the members that have the majority's digest.</param>
-/// <param name="Differing">The ids of those that have another; without a majority, of all that were compared.</param>
+/// <param name="Differing">
+/// The ids of the members with a different digest. If no majority agrees, the ids of all members that were compared.
+/// </param>
 public sealed record StateComparison(
     ComparisonOutcome Outcome, long Index, IReadOnlyList<int> Agreeing, IReadOnlyList<int> Differing)
 {

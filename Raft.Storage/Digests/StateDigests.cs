@@ -12,7 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// <para>
 /// The leader names a log index. Each member captures its state when it has applied exactly that entry, and replies
 /// with a digest. The leader then sends all members the digest that a majority of the voters has, if there is one, and
-/// each compares its own. Nothing is written to the log.
+/// each member compares its own digest with that one. Nothing is written to the log.
 /// </para>
 /// <para>
 /// A member that differs stops serving, applying and leading (<see cref="RaftServer.RequireSnapshot"/>), copies its
@@ -26,7 +26,7 @@ public sealed class StateDigests
     /// <summary>The longest time that a comparison may take.</summary>
     internal const long MaxRoundMilliseconds = 10 * 60 * 1000;
 
-    // How many election timeouts a call waits for a leader to begin its comparison.
+    // How many election timeouts CompareAsync waits for a leader to begin the comparison.
     private const int StartPatience = 10;
 
     private readonly RaftReplica _replica;
@@ -52,7 +52,9 @@ public sealed class StateDigests
         replica.StateChanged += _ => OnLeaderChanged();
     }
 
-    /// <summary>Raised within a step when <see cref="IsDiverged"/> has changed, with its new value.</summary>
+    /// <summary>
+    /// Raised under the consensus lock when <see cref="IsDiverged"/> has changed, with its new value.
+    /// </summary>
     public event Action<bool>? DivergedChanged;
 
     /// <summary>Whether this member's state differs from the majority's and has not been replaced yet.</summary>
@@ -65,8 +67,8 @@ public sealed class StateDigests
     public StateComparison? Latest { get; private set; }
 
     /// <summary>
-    /// Whether to raise an alert: states differ and no majority agrees, or this member's has differed within the last
-    /// hour. A repair takes seconds, and would go unnoticed otherwise.
+    /// Whether to raise an alert: states differ and no majority agrees, or this member's state has differed within the
+    /// last hour. Without that hour nobody would notice a repair, which takes only seconds.
     /// </summary>
     public bool NeedsAttention => _isDiverged || Latest?.Outcome == ComparisonOutcome.NoMajority
         || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
@@ -76,7 +78,10 @@ public sealed class StateDigests
 
     private long Now => _replica.Time.Milliseconds();
 
-    /// <summary>Has the leader compare the states now. The result is inconclusive if no leader does.</summary>
+    /// <summary>
+    /// Asks the leader to compare the states now. The result is inconclusive if no leader starts the comparison in
+    /// time.
+    /// </summary>
     public Task<StateComparison> CompareAsync()
     {
         Call? call = null;
@@ -102,7 +107,9 @@ public sealed class StateDigests
         Diverge(server);
     }
 
-    /// <summary>Under the lock: ends the calls that wait.</summary>
+    /// <summary>
+    /// Completes the pending <see cref="CompareAsync"/> calls as inconclusive. Needs the consensus lock.
+    /// </summary>
     internal void Stop() => Answer(static _ => true, StateComparison.None);
 
     internal void JoinPreserver(TimeSpan timeout) => _preserver?.Join(timeout);
@@ -144,7 +151,8 @@ public sealed class StateDigests
         foreach (Call call in _calls)
             (call.Index, call.Deadline) = (index, Now + MaxRoundMilliseconds);
 
-        // A slow member finishes the digest that it has begun, and compares it with the verdict that it has kept.
+        // If this member is still computing an earlier digest, it declines the new request. It finishes the earlier
+        // digest and compares it with the verdict of that earlier comparison.
         if (_source is null || _isDiverged || _own is { HasBegun: true, IsComplete: false })
         {
             Reply(server, leader, index, null);
@@ -184,7 +192,7 @@ public sealed class StateDigests
             _replica.Loop.Enqueue(() => Capture(own));
     }
 
-    /// <summary>On the apply loop.</summary>
+    /// <summary>Starts computing the digest once the requested entry is applied. Runs on the apply loop.</summary>
     private void Capture(OwnDigest own)
     {
         ApplyLoop loop = _replica.Loop;
@@ -274,7 +282,10 @@ public sealed class StateDigests
             AskLeader(server);
     }
 
-    /// <summary>Repeated, because frames may be lost and leaders may change.</summary>
+    /// <summary>
+    /// Asks the leader for the snapshot or the comparison that this member waits for. Called repeatedly, because frames
+    /// may be lost and the leader may change.
+    /// </summary>
     private void AskLeader(RaftServer server)
     {
         _askAgainAt = Now + (long)server.Options.HeartbeatInterval.TotalMilliseconds;

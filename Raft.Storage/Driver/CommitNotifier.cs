@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// On the leader: sends the commit index to all members when no further entry comes to carry it. A subscriber or a
-/// blocked client at a follower would otherwise wait for the next heartbeat.
+/// On the leader: sends the commit index to all members when no further AppendEntries is about to carry it. A
+/// subscriber or a blocked client at a follower would otherwise wait for the next heartbeat.
 /// </summary>
 /// <remarks>
 /// Used under the consensus lock. A busy cluster needs no extra message, so the timer backs off under load: firing
@@ -14,7 +14,9 @@ namespace Raft.Storage.LowLevel;
 /// <param name="due">Called outside the lock when <see cref="Flush"/> is due.</param>
 internal sealed class CommitNotifier(TimeProvider time, Action due)
 {
-    /// <summary>The shortest and the longest delay between a commit and the check whether it was the last.</summary>
+    /// <summary>
+    /// The shortest and the longest delay between a commit and the check whether more commits have followed.
+    /// </summary>
     public static readonly TimeSpan Soonest = TimeSpan.FromMilliseconds(2), Latest = TimeSpan.FromMilliseconds(32);
 
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(1);

@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Tells how many members have synced an entry. The leader knows that, and a follower asks it. Used under the consensus
-/// lock.
+/// Counts the members that have synced an entry. The leader uses its match indexes; a follower requests them from the
+/// leader. Used under the consensus lock.
 /// </summary>
 internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
 {
@@ -15,8 +15,8 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
     private long _requestedAt;
 
     /// <summary>
-    /// How many other members are known to have synced an entry. A follower returns the leader's last reply, and
-    /// requests a new one for a later call.
+    /// How many other members are known to have synced an entry. A follower counts from the leader's last reply, and
+    /// requests fresh match indexes for the next call.
     /// </summary>
     public int CountOthers(RaftServer server, long index)
     {

@@ -10,6 +10,8 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
     PayloadPacker packer, IPeerLinks links, ProposalHeader header, IProposalAdmission<TWaiter> admission)
 {
     private readonly ProposalDeduplicator _deduplicator = new();
+
+    // For each follower, the index of the last entry whose commit it waits for.
     private readonly Dictionary<int, long> _awaited = [];
     private long _sentCommitted;
 
@@ -29,15 +31,15 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             return false;
         }
 
-        bool isAny = false;
+        bool hasAppended = false;
         for (int i = 0; i < count; i++)
         {
             ForwardedEntry entry = ForwardingCodec.ReadEntry(ref reader, admission);
             long number = header.SequenceOf(entry.Payload.Span);
-            if (!session.IsNew(number, out byte refused))
+            if (!session.IsNew(number, out byte earlierRefusal))
             {
-                if (refused != 0)
-                    Refuse(from, head.Session, number, (ProposalRefusal)refused);
+                if (earlierRefusal != 0)
+                    Refuse(from, head.Session, number, (ProposalRefusal)earlierRefusal);
 
                 continue;
             }
@@ -47,7 +49,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             {
                 session.Take(number);
                 AwaitCommit(from, id);
-                isAny = true;
+                hasAppended = true;
                 continue;
             }
 
@@ -61,10 +63,13 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             session.Refuse(number, (byte)reason);
         }
 
-        return isAny;
+        return hasAppended;
     }
 
-    /// <summary>Records that a follower waits for the commit of an entry, and not until the next heartbeat.</summary>
+    /// <summary>
+    /// Records that a follower waits for an entry to commit, so that it is sent the commit index at once instead of
+    /// with the next heartbeat.
+    /// </summary>
     public void AwaitCommit(int node, EntryId entry) => _awaited[node] = entry.Index;
 
     /// <summary>Called after each input: sends a new commit index to the followers that wait for it.</summary>

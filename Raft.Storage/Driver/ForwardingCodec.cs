@@ -4,14 +4,14 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>A proposal in a frame to the leader.</summary>
 /// <param name="Payload">The payload, with its header.</param>
-/// <param name="Condition">What the leader has to check first, if anything.</param>
+/// <param name="Condition">A precondition that the leader checks before appending, or null.</param>
 internal readonly record struct ForwardedEntry(ReadOnlyMemory<byte> Payload, IProposalCondition? Condition);
 
 /// <summary>The beginning of a frame of proposals.</summary>
 /// <param name="Term">The term of the leader that it is meant for.</param>
-/// <param name="Session">The sender's session.</param>
+/// <param name="Session">The sender's session id, which is new each time its process starts.</param>
 /// <param name="Oldest">The lowest sequence number whose outcome the sender does not know.</param>
-/// <param name="IsFirst">Whether the frame begins with that proposal.</param>
+/// <param name="IsFirst">Whether the frame begins with the proposal numbered <paramref name="Oldest"/>.</param>
 internal readonly record struct ForwardingHead(long Term, long Session, long Oldest, bool IsFirst);
 
 /// <summary>Encodes and decodes forwarded proposals and their refusals.</summary>
@@ -36,7 +36,10 @@ internal static class ForwardingCodec
         });
     }
 
-    /// <summary>A frame with one proposal, up to its payload, which the caller sends without copying it.</summary>
+    /// <summary>
+    /// Encodes a frame with one proposal, except for the payload. The caller sends the payload after these bytes,
+    /// without copying it.
+    /// </summary>
     public static byte[] HeadOf(in ForwardingHead head, in ForwardedEntry entry)
     {
         int length = HeadSize + LengthOf(entry);
@@ -79,7 +82,7 @@ internal static class ForwardingCodec
         PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session).Put(head.Oldest)
             .Put((byte)(head.IsFirst ? 1 : 0)).Put(entries);
 
-    /// <summary>Writes a proposal up to its payload.</summary>
+    /// <summary>Writes the fields of a proposal that precede its payload.</summary>
     private static ByteWriter Begin(ByteWriter writer, in ForwardedEntry entry)
     {
         writer = writer.Put((byte)(entry.Condition is null ? 0 : 1));

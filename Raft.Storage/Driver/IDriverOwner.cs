@@ -9,23 +9,23 @@ internal interface IDriverOwner
     long AppliedIndex { get; }
 
     /// <summary>
-    /// Called within a step when a snapshot from the leader is complete, and has to become the state.
+    /// Called under the consensus lock when a snapshot from the leader has been received in full and must be installed.
     /// </summary>
     void OnSnapshotReceived(RaftSnapshot snapshot);
 
-    /// <summary>Called within a step when the role, the term or the leader has changed.</summary>
+    /// <summary>Called under the consensus lock when the role, the term or the leader has changed.</summary>
     void OnStateChanged(in RaftChange change)
     {
     }
 
-    /// <summary>Called after a step, outside the lock, when its messages have been sent.</summary>
+    /// <summary>Called outside the lock, after the messages that an input to Raft produced have been sent.</summary>
     void OnFlushed();
 }
 
 /// <summary>Implemented by a host whose members exchange frames of their own.</summary>
 internal interface IFrameHandler
 {
-    /// <summary>Handles a frame within a step. False if the frame is not one of the host's.</summary>
-    /// <exception cref="FormatException">It is damaged.</exception>
+    /// <summary>Handles a frame under the consensus lock. False if the frame is not one of the host's.</summary>
+    /// <exception cref="FormatException">The frame is malformed.</exception>
     bool TryHandle(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameContext scratch);
 }

@@ -2,8 +2,9 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// A follower's estimate of the leader's wall clock: the time in the latest read-index reply, plus the monotonic time
-/// since. It is never ahead of the leader, and no earlier than the leader's time when the follower's read was
-/// confirmed. So reads see time in order across nodes, whatever the follower's own wall clock says. Any thread.
+/// elapsed since that reply. The estimate is never ahead of the leader's clock, and never earlier than the leader's
+/// time when it confirmed the follower's read. So a later read never sees an earlier time on another node, even if the
+/// follower's own wall clock is wrong. Thread-safe.
 /// </summary>
 internal sealed class LeaderTime(TimeProvider time)
 {
@@ -17,7 +18,7 @@ internal sealed class LeaderTime(TimeProvider time)
 
     private long ElapsedTicks => time.Elapsed().Ticks;
 
-    /// <summary>Takes the time in a frame of the leader; 0 stands for a release that sends none.</summary>
+    /// <summary>Records the time in a reply from the leader; 0 means that its release does not send the time.</summary>
     public void OnReceived(long leaderTime) => Volatile.Write(
         ref _offset, leaderTime == 0 ? Unknown : (leaderTime * TimeSpan.TicksPerMillisecond) - ElapsedTicks);
 }

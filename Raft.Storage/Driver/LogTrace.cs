@@ -9,7 +9,7 @@ internal sealed class LogTrace(RaftTracing tracing)
     private EntryId _last;
     private EntryId _durable;
 
-    /// <summary>Called after each step.</summary>
+    /// <summary>Traces what has changed since the last call. Called after each input to Raft.</summary>
     public void OnStep(RaftLog log)
     {
         if (!tracing.IsEnabled(RaftTrace.RaftLog))

@@ -6,7 +6,7 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Number">Its sequence number; 0 before it is sent.</param>
 /// <param name="Entry">The entry that this member appended for it as the leader, if any.</param>
 /// <param name="Payload">The payload, with its header.</param>
-/// <param name="Waiter">Its waiter.</param>
+/// <param name="Waiter">The host's handle for the request that awaits the outcome.</param>
 internal readonly record struct OutstandingProposal<T>(
     long Number, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
 
@@ -16,13 +16,14 @@ internal readonly record struct OutstandingProposal<T>(
 /// </summary>
 /// <remarks>
 /// Resending to the same leader is always safe, because it accepts each sequence number once. A new leader does not
-/// know what the old one accepted, and may still commit that. But terms never decrease along a log: once an entry of a
-/// later term is applied, a proposal that has not been applied never will be. Only then is it sent to the new leader.
-/// So each proposal takes effect at most once, and in order.
+/// know what the old one accepted, and may still commit those entries. But terms never decrease along a log: once an
+/// entry of a later term is applied, a proposal that has not been applied never will be. Only then is it sent to the
+/// new leader. So each proposal takes effect at most once, and in order.
 /// </remarks>
 internal sealed class OutstandingProposals<T>
 {
-    // Ordered by sequence number, because a lost refusal is repeated after later ones have arrived.
+    // The leader's reasons for refusals, ordered by sequence number. They can arrive out of order, because the leader
+    // repeats a lost refusal after it has sent later ones.
     private readonly PriorityQueue<byte, long> _refusals = new();
     private Queue<OutstandingProposal<T>> _sent = new();
     private Queue<OutstandingProposal<T>> _waiting = new();
@@ -36,7 +37,9 @@ internal sealed class OutstandingProposals<T>
     /// <summary>The size of their payloads.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Whether there are any. New proposals must then queue after them, even on a leader.</summary>
+    /// <summary>
+    /// Whether any proposals are outstanding. New proposals must then queue after them, even on a leader.
+    /// </summary>
     public bool IsAny => Count > 0;
 
     /// <summary>Whether any proposal is in flight.</summary>
@@ -54,7 +57,7 @@ internal sealed class OutstandingProposals<T>
     /// <summary>Whether some proposals are not sent yet, or have to be sent again.</summary>
     public bool AnyUnsent => _waiting.Count > 0;
 
-    /// <summary>Whether some proposals went to the leader of another term than this one.</summary>
+    /// <summary>Whether some proposals were sent to the leader of a term other than <paramref name="term"/>.</summary>
     public bool AnySentBefore(long term) => _sentInTerm != 0 && _sentInTerm != term;
 
     /// <summary>Queues a proposal, and retains its payload until it leaves the queue.</summary>
@@ -70,7 +73,7 @@ internal sealed class OutstandingProposals<T>
     /// </summary>
     /// <param name="entry">The id of the entry.</param>
     /// <param name="payload">A copy of its payload, for proposing it again.</param>
-    /// <param name="waiter">Its waiter.</param>
+    /// <param name="waiter">The proposal's waiter.</param>
     public void AddAppended(EntryId entry, ReadOnlyMemory<byte> payload, T waiter)
     {
         Bytes += payload.Length;
@@ -79,8 +82,8 @@ internal sealed class OutstandingProposals<T>
     }
 
     /// <summary>
-    /// The next proposal for the leader of a term. False if there is none, or while the outcome of those sent to an
-    /// earlier leader is unknown.
+    /// The next proposal for the leader of a term. False if there is none, or while the outcome of the proposals sent
+    /// to an earlier leader is unknown.
     /// </summary>
     public bool TryPeek(long term, out OutstandingProposal<T> next)
     {
@@ -89,8 +92,9 @@ internal sealed class OutstandingProposals<T>
             Rewind();
             _sentInTerm = 0;
 
-            // Renumber them all. An entry that this member appended as a leader gets a new number in any case, and the
-            // leader would take a lower number after it for a duplicate.
+            // Give all proposals new sequence numbers. A proposal that this member appended as leader has no number yet
+            // and gets a new, high one. If the proposals after it kept their old, lower numbers, the leader would drop
+            // them as duplicates.
             for (int left = _waiting.Count; left > 0; left--)
                 _waiting.Enqueue(_waiting.Dequeue() with { Number = 0 });
         }
@@ -126,16 +130,17 @@ internal sealed class OutstandingProposals<T>
         _sent.Clear();
     }
 
-    /// <summary>Records that the leader has refused a proposal for good.</summary>
+    /// <summary>Records that the leader has refused a proposal permanently.</summary>
     public void Refused(long number, byte reason) => _refusals.Enqueue(reason, number);
 
     /// <summary>
     /// Removes the oldest proposal if it was refused. Refusals are reported in the order of the proposals.
     /// </summary>
     /// <param name="applied">
-    /// The sequence number of a proposal that is being applied, or 0. It proves that all earlier ones were refused.
+    /// The sequence number of a proposal that is being applied, or 0. Proposals are applied in order, so any earlier
+    /// proposal that is still queued must have been refused.
     /// </param>
-    /// <param name="waiter">Its waiter.</param>
+    /// <param name="waiter">The proposal's waiter.</param>
     /// <param name="reason">The leader's reason; 0 if that has not arrived.</param>
     public bool TryTakeRefused(long applied, out T waiter, out byte reason)
     {
@@ -157,9 +162,11 @@ internal sealed class OutstandingProposals<T>
         return true;
     }
 
-    /// <summary>Removes the oldest proposal if a committed entry is its own. Called for every entry.</summary>
+    /// <summary>
+    /// Removes the oldest proposal if the committed entry carries that proposal. Called for every entry.
+    /// </summary>
     /// <param name="applied">The id of the entry.</param>
-    /// <param name="number">Its sequence number if it belongs to this session, otherwise 0.</param>
+    /// <param name="number">The entry's sequence number if this process proposed it, otherwise 0.</param>
     /// <param name="waiter">The proposal's waiter.</param>
     public bool TryResolve(EntryId applied, long number, out T waiter)
     {
@@ -177,7 +184,8 @@ internal sealed class OutstandingProposals<T>
     }
 
     /// <summary>
-    /// Removes the oldest proposal if an installed snapshot may hold it. Call until it returns false.
+    /// Removes the oldest proposal if an installed snapshot may already include its effect. Call until it returns
+    /// false.
     /// </summary>
     /// <param name="last">The snapshot's last entry.</param>
     /// <param name="applied">The highest sequence number of this session that the snapshot holds.</param>
@@ -192,7 +200,7 @@ internal sealed class OutstandingProposals<T>
     }
 
     /// <summary>Removes the oldest proposal, whatever its outcome.</summary>
-    /// <param name="waiter">Its waiter.</param>
+    /// <param name="waiter">The proposal's waiter.</param>
     /// <param name="mayHappen">Whether it was sent, and may still take effect.</param>
     public bool TryAbandon(out T waiter, out bool mayHappen)
     {

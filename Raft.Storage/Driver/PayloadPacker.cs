@@ -21,7 +21,10 @@ internal sealed class PayloadPacker(bool isPooled)
     public ReadOnlyMemory<byte> Pack(ReadOnlySpan<byte> bytes) =>
         isPooled ? BlockFor(bytes.Length).Append(bytes) : bytes.ToArray();
 
-    /// <summary>Copies the payloads of a request, which the log keeps, unless the frame itself may be kept.</summary>
+    /// <summary>
+    /// Copies the payloads of a request, because the log keeps them. No copy is needed if the frame's buffer is not
+    /// reused (<paramref name="mayKeepFrame"/>).
+    /// </summary>
     public AppendRequest Pack(in AppendRequest request, bool mayKeepFrame)
     {
         if (mayKeepFrame)
@@ -48,7 +51,10 @@ internal sealed class PayloadPacker(bool isPooled)
         return _block;
     }
 
-    /// <summary>Called at the end of a step, by when every copy that is still needed has been retained.</summary>
+    /// <summary>
+    /// Releases this packer's references to full blocks. Called after each input to Raft; by then, whoever still needs
+    /// a copy has retained its block.
+    /// </summary>
     public void ReleaseFullBlocks()
     {
         foreach (PayloadBlock block in _full)

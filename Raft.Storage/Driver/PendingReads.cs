@@ -35,7 +35,10 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
         }
     }
 
-    /// <summary>Called when the leader is lost. Fails the reads that do not wait for the next one.</summary>
+    /// <summary>
+    /// Called when the leader is lost. Keeps the reads that the host wants to retry with the next leader, and fails the
+    /// others.
+    /// </summary>
     public void Fail()
     {
         _needsRetry = false;

@@ -10,12 +10,15 @@ internal sealed class ProposalDeduplicator
     private long _term;
 
     /// <summary>
-    /// Begins a frame of proposals. Returns null if the frame must be dropped, because it follows a deferred proposal.
+    /// Returns the state of the session that sent a frame of proposals. Returns null if the frame must be dropped,
+    /// because the leader deferred an earlier proposal of the session and the sender has not resent it yet.
     /// </summary>
     /// <param name="term">The leader's term.</param>
-    /// <param name="session">The sender's session.</param>
+    /// <param name="session">The sender's session id, which is new each time its process starts.</param>
     /// <param name="oldest">The lowest sequence number whose outcome the sender does not know.</param>
-    /// <param name="isFirst">Whether the frame begins with that proposal, as it does after a resend.</param>
+    /// <param name="isFirst">
+    /// Whether the frame begins with the proposal numbered <paramref name="oldest"/>, as it does after a resend.
+    /// </param>
     public ProposerSession? Begin(long term, long session, long oldest, bool isFirst)
     {
         if (_term != term)
@@ -39,11 +42,15 @@ internal sealed class ProposerSession
     private readonly Queue<(long Number, byte Reason)> _refused = new();
     private long _last;
 
-    /// <summary>False after a proposal was deferred. Later ones are dropped until it is sent again.</summary>
+    /// <summary>
+    /// False after the leader has deferred a proposal, that is, told the sender to retry it later. To preserve the
+    /// order, later proposals are dropped until the deferred one arrives again.
+    /// </summary>
     public bool IsOpen { get; set; }
 
     /// <summary>
-    /// Whether a sequence number is new. If not, the reason is why it was refused, or 0 if it was appended.
+    /// Whether a sequence number is new. For a duplicate, <paramref name="reason"/> is why the proposal was refused, or
+    /// 0 if it was appended.
     /// </summary>
     public bool IsNew(long number, out byte reason)
     {

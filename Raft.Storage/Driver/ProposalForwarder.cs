@@ -12,8 +12,8 @@ namespace Raft.Storage.LowLevel;
 /// <see cref="OutstandingProposals{T}"/> decides when they may go to a new leader. So a change of leader is only a
 /// pause, and each proposal is applied at most once and in order.
 /// <para>
-/// A deposed leader resolves the entries that it had appended in the same way. A leader that cannot append at once, or
-/// still has forwarded proposals, queues its own here too.
+/// A deposed leader resolves the entries that it had appended in the same way. A leader also queues new proposals here
+/// if it cannot append them at once, or if proposals that it forwarded as a follower are still unresolved.
 /// </para>
 /// </remarks>
 internal sealed class ProposalForwarder<TWaiter>(
@@ -23,7 +23,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     // The target size of a frame. A single proposal may be larger.
     private const int FrameBytes = 256 * 1024;
 
-    // Milliseconds before resending to a leader that has deferred proposals, and to one that does not reply.
+    // Milliseconds before resending: after the leader has deferred a proposal, and after it has not replied at all.
     private const int DeferralDelay = 10;
     private const int InitialSilenceLimit = 1000;
 
@@ -32,10 +32,16 @@ internal sealed class ProposalForwarder<TWaiter>(
     private readonly OutstandingProposals<TWaiter> _proposals = new();
     private readonly List<ForwardedEntry> _frame = [];
     private readonly StallTimer _stall = new(time);
+
+    // The connection that carried the last frame. Setting it to null forces a resend from the oldest proposal.
     private IFrameQueue? _queue;
+
+    // A separate connection for large proposals, and the link that opened it.
     private IFrameLane? _lane;
     private IPeerLink? _laneOwner;
     private bool _isLongInFlight;
+
+    // Whether some proposals could not be sent at once, so that the host may have withdrawn them meanwhile.
     private bool _isDelayed;
     private volatile bool _reachesLeader = true;
     private long _term;
@@ -45,8 +51,9 @@ internal sealed class ProposalForwarder<TWaiter>(
     private bool _hasProgressed;
     private long _silenceLimit = InitialSilenceLimit;
 
-    // Proposals are sent again in slow start: one frame, then twice as much whenever all that was sent is resolved. A
-    // leader that is only slow has the originals, and must not be sent the whole backlog at every retry.
+    // Resending uses slow start: first one frame, then twice as many bytes each time everything sent has been resolved.
+    // A leader that is merely slow has already received the proposals, and must not be sent the whole backlog at every
+    // retry.
     private long _resendWindow;
     private long _resendBudget;
 
@@ -59,7 +66,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>The size of the unresolved proposals.</summary>
     public long Bytes => _proposals.Bytes;
 
-    /// <summary>Whether this node led, or had a connection to a leader, at the last tick. Any thread.</summary>
+    /// <summary>Whether this node led, or had a connection to a leader, at the last tick. Thread-safe.</summary>
     public bool ReachesLeader => _reachesLeader;
 
     /// <summary>Starts a new session.</summary>
@@ -102,8 +109,8 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     /// <summary>Finds the waiter of a committed entry, if it is one of these proposals.</summary>
     /// <param name="entry">The id of the entry.</param>
-    /// <param name="number">Its sequence number if it belongs to this session, otherwise 0.</param>
-    /// <param name="waiter">Its waiter.</param>
+    /// <param name="number">The entry's sequence number if it belongs to this session, otherwise 0.</param>
+    /// <param name="waiter">The host's handle for the request that awaits the entry.</param>
     public bool TryResolve(EntryId entry, long number, out TWaiter waiter)
     {
         waiter = default!;
@@ -137,7 +144,10 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Whether a leader is reachable, or was within the request timeout.</summary>
     public bool ExpectsLeader => time.Milliseconds() - _leaderSeenAt <= host.RequestTimeout.TotalMilliseconds;
 
-    /// <summary>Resends after a silence, and fails all proposals if no leader was reachable for too long.</summary>
+    /// <summary>
+    /// Schedules a resend if nothing has been resolved for a while, and fails all proposals if no leader was reachable
+    /// for too long.
+    /// </summary>
     public void OnTick(RaftServer server)
     {
         long now = time.Milliseconds();
@@ -153,9 +163,9 @@ internal sealed class ProposalForwarder<TWaiter>(
         _hasProgressed = false;
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
-        double longest = _isLongInFlight
+        double resendTimeout = _isLongInFlight
             ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2 : _silenceLimit;
-        if (_proposals.AnySent && now - _progressAt > longest)
+        if (_proposals.AnySent && now - _progressAt > resendTimeout)
             (_queue, _progressAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
     }
 
@@ -175,8 +185,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     public void FailAll() => FailAll(through: long.MaxValue);
 
     /// <summary>
-    /// Fails the proposals that an installed snapshot may hold, because their results cannot be computed here. The
-    /// others stay.
+    /// Fails the proposals that an installed snapshot may already include. This member never applies their entries, so
+    /// it cannot compute their results. The other proposals stay queued.
     /// </summary>
     public void FailHeldBySnapshot(EntryId last, long applied)
     {
@@ -234,8 +244,8 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private void Send(IPeerLink link, IFrameQueue queue, long term)
     {
-        bool isLongLost = _isLongInFlight && (_lane!.HasEnded || term != _term);
-        if (queue != _queue || term != _term || isLongLost)
+        bool isLargeProposalLost = _isLongInFlight && (_lane!.HasEnded || term != _term);
+        if (queue != _queue || term != _term || isLargeProposalLost)
         {
             if (time.Milliseconds() < _resendAt)
                 return;
@@ -274,8 +284,8 @@ internal sealed class ProposalForwarder<TWaiter>(
             }
 
             ForwardedEntry entry = new(next.Payload, condition);
-            bool isLong = entry.Payload.Length > link.LongProposal;
-            if (isLong && _proposals.AnySent)
+            bool isLarge = entry.Payload.Length > link.LongProposal;
+            if (isLarge && _proposals.AnySent)
                 break; // it takes another connection, and must not overtake the proposals in flight
 
             if (length > 0 && length + ForwardingCodec.LengthOf(entry) > FrameBytes)
@@ -286,7 +296,7 @@ internal sealed class ProposalForwarder<TWaiter>(
 
             _resendBudget -= wasSent ? entry.Payload.Length : 0;
             header.SetSequence(next.Payload, _proposals.Send(term));
-            if (isLong)
+            if (isLarge)
             {
                 SendLong(link, queue, term, entry);
                 break;

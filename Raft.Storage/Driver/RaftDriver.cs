@@ -19,10 +19,10 @@ internal sealed record DriverParts(
 /// has no thread, clock or socket of its own, so a simulator can run it.
 /// </summary>
 /// <remarks>
-/// Every waiter is in exactly one of three queues, and leaves it with one callback to the host:
-/// <see cref="PendingProposals{T}"/> for what this member has appended as the leader, <see cref="Forwarding"/> for what
-/// goes through another leader, and <see cref="Reads"/>. Members are called within a step (<see cref="Steps"/>) unless
-/// they say otherwise.
+/// A waiter is the host's handle for a proposal or a read. Every waiter is in exactly one of three queues, and leaves
+/// it with one callback to the host: <see cref="PendingProposals{T}"/> for what this member has appended as the leader,
+/// <see cref="Forwarding"/> for what goes through another leader, and <see cref="Reads"/>. Methods and properties must
+/// be used within a step, that is, under the lock of <see cref="Steps"/>, unless they are documented as thread-safe.
 /// </remarks>
 internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, IDeferredWork
 {
@@ -69,7 +69,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Forwarding = new ProposalForwarder<TWaiter>(_links, _header, admission, host, time);
     }
 
-    /// <summary>The only access to Raft. Any thread.</summary>
+    /// <summary>The only access to Raft. Thread-safe.</summary>
     public RaftSteps Steps { get; }
 
     /// <summary>The reads that wait for a read index.</summary>
@@ -86,13 +86,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Set by the replica before the start.</summary>
     public StateDigests? Digests { get; set; }
 
-    /// <summary>The number of waiters for entries that this member has appended. Any thread.</summary>
+    /// <summary>The number of waiters for entries that this member has appended. Thread-safe.</summary>
     public int PendingCount => _pending.Count;
 
-    /// <summary>How often requests have timed out. Any thread.</summary>
+    /// <summary>How often requests have timed out. Thread-safe.</summary>
     public long Timeouts => Volatile.Read(ref _timeouts);
 
-    /// <summary>Role, term and leader as of the last change. Any thread.</summary>
+    /// <summary>Role, term and leader as of the last change. Thread-safe.</summary>
     public RaftChange State => _state.Change;
 
     protected override long WallClock => _status.Time;
@@ -103,7 +103,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     protected override long SnapshotPermit => _status.SaveTurn;
 
-    /// <summary>Creates the server. Steps have an effect from here on. Any thread.</summary>
+    /// <summary>Creates the server. Until then, steps do nothing. Thread-safe.</summary>
     public void Start(ReplicaFiles files, Func<IRaftCallbacks, RaftServer> create)
     {
         lock (Steps.Lock)
@@ -115,7 +115,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         }
     }
 
-    /// <summary>Stops the server, and fails every waiter. Any thread.</summary>
+    /// <summary>Stops the server, and fails every waiter. Thread-safe.</summary>
     public void Stop()
     {
         lock (Steps.Lock)
@@ -144,7 +144,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Registers the waiter of an entry that this member has just appended.</summary>
     public void Await(EntryId entry, in TWaiter waiter) => _pending.Add(entry, waiter);
 
-    /// <summary>Runs a step that appends an entry, and registers its waiter. Any thread.</summary>
+    /// <summary>Runs a step that appends an entry, and registers its waiter. Thread-safe.</summary>
     public ProposeResult Propose(EntryProposal propose, TWaiter waiter)
     {
         ProposeResult result = ProposeResult.NotLeader;
@@ -160,37 +160,37 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return result;
     }
 
-    /// <summary>Proposes a payload through the current or next leader. Any thread.</summary>
+    /// <summary>Proposes a payload through the current or next leader. Thread-safe.</summary>
     public bool Forward(byte[] payload, TWaiter waiter, bool needsLeader)
     {
-        bool isTaken = false;
+        bool isQueued = false;
         Steps.Step(server =>
         {
-            isTaken = !needsLeader || server.Leader != 0;
-            if (isTaken)
+            isQueued = !needsLeader || server.Leader != 0;
+            if (isQueued)
                 Forwarding.Add(WithHeader(payload), waiter);
         });
-        return isTaken;
+        return isQueued;
     }
 
-    /// <summary>Requests a read index from the current or next leader. Any thread.</summary>
+    /// <summary>Requests a read index from the current or next leader. Thread-safe.</summary>
     public bool TryRead(TWaiter reader, bool needsLeader)
     {
-        bool isAsked = false;
+        bool isRequested = false;
         Steps.Step(server =>
         {
-            isAsked = !needsLeader || server.Leader != 0;
-            if (isAsked)
+            isRequested = !needsLeader || server.Leader != 0;
+            if (isRequested)
             {
                 Steps.AdvanceTime(server); // the lease depends on the current time
                 Reads.Request(server, reader);
                 server.Replicate();
             }
         });
-        return isAsked;
+        return isRequested;
     }
 
-    /// <summary>Whether this member has synced an entry, and how many others are known to have. Any thread.</summary>
+    /// <summary>Whether this member has synced an entry, and how many others are known to have. Thread-safe.</summary>
     public (bool IsLocal, int Others) CountCopies(long index)
     {
         (bool IsLocal, int Others) result = default;
@@ -198,7 +198,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return result;
     }
 
-    /// <summary>Advances time for Raft and for the deadlines of requests. Any thread.</summary>
+    /// <summary>Advances time for Raft and for the deadlines of requests. Thread-safe.</summary>
     public void Periodic()
     {
         Steps.Periodic();
@@ -211,7 +211,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     /// <summary>
-    /// Reports that the state machine has applied more, so that Raft delivers what it held back. Any thread.
+    /// Reports that the state machine has applied more, so that Raft delivers the committed entries that it withheld as
+    /// backpressure. Thread-safe.
     /// </summary>
     public void OnApplied()
     {
@@ -231,7 +232,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             server.Replicate();
     }
 
-    /// <summary>Like <see cref="ReplicateSoon"/>, for a caller that has deferred the delivery already.</summary>
+    /// <summary>
+    /// Like <see cref="ReplicateSoon"/>, for a caller that has already registered this driver with
+    /// <see cref="SocketLoop.TryDefer"/>.
+    /// </summary>
     public void DeferReplication() => _isReplicationDeferred = true;
 
     void IDeferredWork.RunDeferred()
@@ -488,7 +492,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         for (; _resolved < expired && _pending.TryAbandon(out TWaiter late); _resolved++)
             _host.OnLost(late, ProposalFate.Unknown);
 
-        // Queued proposals follow the pending ones, and must not be answered before them.
+        // The proposals in Forwarding were made after those in _pending, so they must not time out first.
         hasExpired |= Forwarding.Expire(timeout, isPaused: _holdsBack || _pending.Count > 0, bytes);
         hasExpired |= Reads.Expire(timeout, isPaused: _holdsBack);
         if (hasExpired)
@@ -502,8 +506,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     /// <summary>
-    /// Called when this member steps down, or is about to. The next leader may still commit the entries that it has
-    /// appended, so their waiters move to <see cref="Forwarding"/>, which finds that out.
+    /// Called when this member steps down, or is about to. The next leader may still commit the entries that this
+    /// member has appended, so their waiters move to <see cref="Forwarding"/>, which learns whether each entry is
+    /// committed or overwritten.
     /// </summary>
     private void EndTerm()
     {

@@ -41,7 +41,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>For callers that compose a step from <see cref="Begin"/> and <see cref="End"/>.</summary>
     public Lock Lock { get; } = new();
 
-    /// <summary>Null before the start and after the end.</summary>
+    /// <summary>Null before <see cref="Start"/>, and after <see cref="Stop"/> or a failure.</summary>
     public RaftServer? Server { get; private set; }
 
     /// <summary>The server's log, from the start on.</summary>

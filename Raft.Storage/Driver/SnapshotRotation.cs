@@ -7,8 +7,8 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// A follower requests permission with a flag in its replies, and the leader names the permitted member in its
-/// messages. The leader comes last itself. <see cref="TryAcquire"/> and <see cref="Release"/> may be called by any
-/// thread; the other methods need the consensus lock.
+/// messages. The leader takes its own snapshot only when no follower is waiting. <see cref="TryAcquire"/> and
+/// <see cref="Release"/> may be called by any thread; the other methods need the consensus lock.
 /// </remarks>
 internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeProvider time)
 {
@@ -30,7 +30,8 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         set => Volatile.Write(ref _turn, value);
     }
 
-    // The leader must see a release before the next request, and the member that has finished catches up meanwhile.
+    // There is a pause of one heartbeat interval after each snapshot. It lets the leader see the release before the
+    // same member asks again, and lets that member catch up before the next one stops answering.
     private bool IsPausing => time.Milliseconds() < _endedAt + heartbeat.TotalMilliseconds;
 
     /// <summary>Requests permission; true once this member has it.</summary>

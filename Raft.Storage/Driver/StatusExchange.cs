@@ -40,7 +40,8 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
     }
 
     /// <summary>
-    /// Called when this member becomes a follower, which receives no replies to keep the clocks current.
+    /// Discards the peers' clock samples. Called when this member becomes a follower, because a follower receives no
+    /// replies that would keep the samples current.
     /// </summary>
     public void Reset() => clocks.Clear();
 }

@@ -3,9 +3,10 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Saves heartbeats under a heavy read load. While read rounds are less than a millisecond apart, each goes only to the
-/// majority that answered the last one first. The other voters get the latest round a millisecond later, so a voter
-/// that stalls delays reads by that time, once.
+/// Reduces the heartbeats that confirm reads (ReadIndex) under heavy load. While heartbeat rounds are less than a
+/// millisecond apart, a round is sent only to the majority that answered the previous round fastest. The other voters
+/// are sent the latest round a millisecond later. If a voter of the fast majority stalls, reads are therefore delayed
+/// by a millisecond, and the next round uses a different majority.
 /// </summary>
 /// <remarks>
 /// Used under the consensus lock. This cannot affect safety: to Raft, a heartbeat that is held here is late, and one
@@ -32,7 +33,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action due)
             return false;
         }
 
-        // A test may stop the clock, and the delay would then never end.
+        // Hold only if the clock has advanced: under a test's frozen clock, the timer would never fire.
         long now = time.GetTimestamp();
         if (voter.IsSpare && now > voter.SentAt && time.GetElapsedTime(voter.SentAt, now) < HoldTime
             && message == voter.Sent with { Round = message.Round })
@@ -89,7 +90,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action due)
     {
         public int Id => id;
 
-        /// <summary>Its last message, if that was a heartbeat.</summary>
+        /// <summary>The last message sent to the voter, if it was a heartbeat.</summary>
         public AppendRequest Sent { get; set; }
 
         public long SentAt { get; set; }
@@ -98,6 +99,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action due)
 
         public long Answered { get; set; }
 
+        /// <summary>Whether the last round was confirmed without this voter's reply.</summary>
         public bool IsSpare { get; set; }
     }
 }

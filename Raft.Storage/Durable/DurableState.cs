@@ -9,11 +9,13 @@ namespace Raft.Storage;
 /// </summary>
 /// <remarks>
 /// The checkpoint in the database names its last entry. After a restart, Raft delivers all entries after the snapshot
-/// again. Those up to the checkpoint are <i>replayed</i>: they update the node's own tables of proposals and tokens,
-/// but do not reach the state machine. A database that is older than the snapshot is restored from it instead.
+/// again. Those up to the checkpoint are <i>replayed</i>: they update the node's own tables of applied proposals and
+/// idempotency tokens, but do not reach the state machine. A database that is older than the snapshot is restored from
+/// it instead.
 /// <para>
-/// The checkpoint also names the node's directory. Indexes mean nothing in another cluster, and only this directory has
-/// the <see cref="ResultJournal"/> that a replay needs.
+/// The checkpoint also contains the store id of the node's data directory, and is valid only with that directory: log
+/// indexes mean nothing in another cluster, and no other directory has the <see cref="ResultJournal"/> that a replay
+/// needs.
 /// </para>
 /// </remarks>
 internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machine, RaftNodeOptions options)
@@ -73,14 +75,18 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
             : entry.Term <= _checkpoint.Term || Diverged(entry);
     }
 
-    /// <summary>Records the result of an entry with a token; null if the state machine refused it.</summary>
+    /// <summary>
+    /// Records the result of an entry with an idempotency token; null if the state machine refused it.
+    /// </summary>
     public void AddResult(long index, byte[]? result) => _journal!.Add(index, result);
 
-    /// <summary>The recorded result of an entry with a token that the database holds; null if it was refused.</summary>
+    /// <summary>
+    /// The recorded result of a replayed entry with an idempotency token; null if the entry was refused.
+    /// </summary>
     public byte[]? ResultOf(long index) => _journal!.TryFind(index, out byte[]? result)
         ? result : throw Mismatch($"the result of entry {index} is not in the node's directory");
 
-    /// <summary>Ends the current batch, if there is one.</summary>
+    /// <summary>Commits the database's transaction, if entries were applied since the last checkpoint.</summary>
     public void Commit(EntryId last)
     {
         if (last.Index <= _checkpoint.Index)
@@ -105,7 +111,8 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
         }
         catch (Exception exception)
         {
-            // The state is unchanged, so this fails only the snapshot. Each database has its own type for a full disk.
+            // The state is unchanged, so only the snapshot fails. All exceptions are caught, because each database
+            // reports a full disk with an exception type of its own.
             return (_ => throw new IOException($"SaveFiles failed: {exception.Message}", exception), staging);
         }
     }

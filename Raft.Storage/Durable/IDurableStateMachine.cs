@@ -2,12 +2,13 @@ namespace Raft.Storage;
 
 /// <summary>
 /// A state machine that keeps its state in a database or files of its own, which survive a restart. The node then
-/// applies only the entries that the database lacks, and restores a snapshot only if the database is older than that.
+/// applies only the entries that the database lacks, and restores a snapshot only if the database is older than the
+/// snapshot.
 /// </summary>
 /// <remarks>
 /// Let <see cref="IStateMachine{TResult}.Apply"/> write within a transaction, and end the transaction in
-/// <see cref="Commit"/>. Commits have to be atomic, but need not be synced: the node's log is, and the node applies
-/// again what a power cut has undone.
+/// <see cref="Commit"/>. Commits have to be atomic, but need not be synced: the node syncs its own log, and reapplies
+/// any entries that the database loses in a power failure.
 /// </remarks>
 /// <typeparam name="TResult">The result of a proposal.</typeparam>
 public interface IDurableStateMachine<TResult> : IStateMachine<TResult>

@@ -3,11 +3,14 @@ using System.Buffers.Binary;
 
 namespace Raft.Storage;
 
-/// <summary>The results of the entries with a token since the latest snapshot, in a file. Apply loop only.</summary>
+/// <summary>
+/// A file with the results of the entries since the latest snapshot that carry an idempotency token. Used only on the
+/// apply loop.
+/// </summary>
 /// <remarks>
 /// A restart does not apply the entries that a <see cref="IDurableStateMachine{TResult}"/> already holds, so it cannot
-/// compute their results again. Without them, this node would apply a retry that the other nodes recognize. The
-/// journal is therefore synced before the state machine commits.
+/// compute their results again. Without them, this node would apply a client's retry a second time, while the other
+/// nodes skip it as a duplicate. The journal is therefore synced before the state machine commits.
 /// <para>
 /// A record is little-endian: the CRC-32C of the rest (4 bytes), the entry's index (8), the result's length (4; -1 if
 /// the entry was refused), and the result. Reading ends at the first damaged record, which a crash has torn.

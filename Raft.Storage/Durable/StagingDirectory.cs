@@ -2,7 +2,7 @@ using System.Formats.Tar;
 
 namespace Raft.Storage;
 
-/// <summary>A temporary directory for the files of one snapshot, which holds them as a tar archive.</summary>
+/// <summary>A temporary directory for the files of one snapshot. The snapshot stores them as a tar archive.</summary>
 internal sealed class StagingDirectory : IDisposable
 {
     /// <param name="parent">The directory in which it is created; null for the system's temporary directory.</param>

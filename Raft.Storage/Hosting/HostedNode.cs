@@ -4,9 +4,10 @@ namespace Raft.Storage;
 
 /// <summary>Starts and stops a node with its host, and stops the host if the node fails.</summary>
 /// <remarks>
-/// Hosted services start in the order of registration and stop in reverse. So that any of them can use the node, it
-/// opens when its own StartAsync runs or at the first call, whichever is earlier, and stops after all of them. It does
-/// not always open first, because an earlier service may prepare its directory, for example from a backup.
+/// Hosted services start in the order of registration and stop in reverse. All of them must be able to use the node. So
+/// the node opens when this service's StartAsync runs or when another service first calls the node, whichever is
+/// earlier, and it stops after all services have stopped. The node does not simply open first, because an earlier
+/// service may prepare the data directory, for example from a backup.
 /// </remarks>
 /// <param name="host">Used to stop the host.</param>
 internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHostedLifecycleService, IAsyncDisposable
@@ -43,7 +44,10 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
 
     public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    /// <summary>Stops the node only if the host supports just <see cref="IHostedService"/>.</summary>
+    /// <summary>
+    /// Stops the node if the host does not support <see cref="IHostedLifecycleService"/>, and so will never call
+    /// <see cref="StoppedAsync"/>.
+    /// </summary>
     public Task StopAsync(CancellationToken cancellationToken) =>
         _hasLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
 

@@ -50,7 +50,10 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
         }
     }
 
-    /// <summary>Null once the host or the node stops. A node reports its own failure.</summary>
+    /// <summary>
+    /// Waits until the node leads. Returns null once the host or the node stops. A failure of the node is not rethrown,
+    /// because the node reports it itself.
+    /// </summary>
     private async Task<RaftLeadership?> NextLeadershipAsync(CancellationToken stopping)
     {
         try

@@ -18,7 +18,7 @@ internal sealed partial class Epoll
     private const int CloseOnExec = 0x80000;
     private const int LargestEvent = 16;
 
-    // struct epoll_event is packed on x86-64 alone.
+    // struct epoll_event is packed only on x86-64.
     private static readonly int KeyOffset = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 4 : 8;
     private static readonly int EventSize = KeyOffset + sizeof(long);
 
@@ -33,16 +33,21 @@ internal sealed partial class Epoll
         _events = GC.AllocateArray<byte>(maxEvents * EventSize, pinned: true);
     }
 
-    /// <summary>Reports incoming data and the end of the stream, until the socket is closed.</summary>
+    /// <summary>
+    /// Registers a socket. Epoll reports its incoming data and the end of the stream, until the socket is closed.
+    /// </summary>
     public void Add(SafeHandle socket, long key) => Control(AddOperation, socket, key, ReadEvents);
 
     /// <summary>
-    /// Reports one immediate event (a new socket is writable), but no data until <see cref="WatchReadable"/>. So
-    /// accepted sockets are reported in the order of their arrival, whether or not they have data.
+    /// Registers an accepted socket. Epoll reports one immediate event (a new socket is writable), but no data until
+    /// <see cref="WatchReadable"/>. So accepted sockets are reported in the order of their arrival, whether or not they
+    /// have data.
     /// </summary>
     public void AddAccepted(SafeHandle socket, long key) => Control(AddOperation, socket, key, Output | EdgeTriggered);
 
-    /// <summary>Reports what <see cref="Add"/> does, including data that has already arrived.</summary>
+    /// <summary>
+    /// Switches a socket to the events of <see cref="Add"/>. Epoll also reports data that has already arrived.
+    /// </summary>
     public void WatchReadable(SafeHandle socket, long key) => Control(ModifyOperation, socket, key, ReadEvents);
 
     /// <summary>

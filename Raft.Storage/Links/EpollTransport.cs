@@ -82,8 +82,9 @@ internal sealed partial class EpollTransport : Transport
                 int received = Receive(buffer.Span);
                 if (received >= 0)
                 {
-                    // After a short read the socket is empty, and epoll reports the next data. After a full read more
-                    // may be waiting, and the end of the stream is reported only once.
+                    // After a short read the socket is empty, and epoll reports the next data. Stay readable in two
+                    // cases: after a full read, more data may be waiting; and after the stream has ended, epoll does
+                    // not report the end again.
                     if (received == buffer.Length || _hasEnded)
                         _readable.Set();
 
@@ -123,7 +124,7 @@ internal sealed partial class EpollTransport : Transport
 
     internal override void OnReaderCompleted()
     {
-        // The reader has bypassed the pipe.
+        // There is no pipe to complete: the reader receives directly from the socket.
     }
 
     private async ValueTask SendRestAsync(ReadOnlyMemory<byte> bytes)

@@ -2,7 +2,9 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>The links to the other members, as consensus uses them. All but Flush need the consensus lock.</summary>
+/// <summary>
+/// The links to the other members, as consensus uses them. All methods except Flush need the consensus lock.
+/// </summary>
 internal interface IPeerLinks
 {
     /// <summary>The link to a node, or null if it is neither a member nor connected.</summary>

@@ -2,7 +2,7 @@ using System.Net.Sockets;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>Tells the expected failures of peer connections from bugs.</summary>
+/// <summary>Distinguishes the expected failures of peer connections from bugs.</summary>
 internal static class LinkFailures
 {
     /// <summary>Whether the peer or the network caused the exception.</summary>

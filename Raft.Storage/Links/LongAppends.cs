@@ -9,15 +9,17 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// Raft must still see one ordered link: a later append that overtook the large one would be rejected, and the leader
 /// would send everything again. So until the large append is answered, every later append follows it on the lane, and
-/// the main connection carries a substitute heartbeat that refers to the entry before the large append. Heartbeats go
-/// over the lane, too, because their reply replaces a lost acknowledgement. If the lane breaks, the reply to the next
-/// heartbeat shows Raft what is missing.
+/// the main connection carries a substitute heartbeat that refers to the entry before the large append. Heartbeats are
+/// also sent over the lane, because if the acknowledgement of the large append is lost, the reply to such a heartbeat
+/// acknowledges it again. If the lane breaks, the reply to the next heartbeat shows Raft what is missing.
 /// </remarks>
 /// <param name="open">Opens the lane; returns null if the peer does not accept one.</param>
 /// <param name="length">The frame size from which an append is large.</param>
 internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposable
 {
     private IFrameLane? _lane;
+
+    // The large append in flight, without its entries, and the id of its last entry (None if there is no such append).
     private AppendRequest _first;
     private EntryId _last;
 

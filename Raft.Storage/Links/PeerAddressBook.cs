@@ -40,7 +40,10 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
             .DefaultIfEmpty(member.Address),
     ];
 
-    /// <summary>All known addresses that are not in use, because members may have swapped addresses.</summary>
+    /// <summary>
+    /// All known addresses except those of this node and of connected members. They are worth trying for an unreachable
+    /// member, because members may have swapped addresses.
+    /// </summary>
     /// <param name="named">Addresses from the operator.</param>
     /// <param name="taken">The addresses of connected members.</param>
     public IReadOnlyList<string> All(IEnumerable<string> named, IEnumerable<string> taken) =>
@@ -49,7 +52,8 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
             .ToArray();
 
     /// <summary>
-    /// If a member shared this node's former host, its address on the new host: the machine may have been renumbered.
+    /// Guesses the address of a member that was on the same host as this node before this node's address changed: the
+    /// new host with the member's old port, since the machine may have a new IP address. Otherwise null.
     /// </summary>
     private string? AddressOnOwnHost(Raft.Core.Member member)
     {

@@ -85,8 +85,8 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     }
 
     /// <summary>
-    /// Finds the largest offset by which a majority of the voters is ahead of this node, or behind it. This node, and
-    /// voters without a sample, have the offset 0.
+    /// Finds the largest offset by which the clocks of a majority of the voters are all ahead of this node's clock, or
+    /// all behind it. This node, and voters without a sample, have the offset 0.
     /// </summary>
     private Comparison Compare(ClusterConfiguration members, long own)
     {

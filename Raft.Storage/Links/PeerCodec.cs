@@ -19,8 +19,12 @@ internal enum PeerFrame : byte
     TimeoutNow = 7,
     ReadIndexRequest = 8,
     ReadIndexReply = 9,
+
+    /// <summary>Forwarded proposals, each with its proposal id.</summary>
     NamedProposals = 13,
     ProposalRefused = 14,
+
+    /// <summary>Asks the leader up to which index each member has synced its log.</summary>
     HeldRequest = 15,
     HeldReply = 16,
     DigestRequest = 20,
@@ -43,8 +47,9 @@ internal enum PeerFrame : byte
 }
 
 /// <summary>
-/// Encodes and decodes Raft's messages. A frame is the length of its rest (4 bytes), its kind (1 byte) and its fields,
-/// all little-endian. New fields are only ever appended, because earlier releases ignore trailing bytes.
+/// Encodes and decodes Raft's messages. A frame consists of its length, not counting this field (4 bytes), its kind (1
+/// byte) and its fields, all little-endian. New fields are only ever appended, because earlier releases ignore trailing
+/// bytes.
 /// </summary>
 internal static class PeerCodec
 {
@@ -137,7 +142,7 @@ internal static class PeerCodec
         queue.Append(HeaderSize + 8 + 8, message, static (span, in m) =>
         Begin(span, PeerFrame.ReadIndexRequest).Put(m.Term).Put(m.ReadId).End());
 
-    /// <summary>The leader's time, unless 0, follows the message's fields, where earlier releases ignore it.</summary>
+    /// <summary>Writes a read-index reply, followed by the leader's wall clock unless that is 0.</summary>
     public static void Write(IFrameQueue queue, in ReadIndexReply message, long leaderTime = 0) => queue.Append(
         HeaderSize + 8 + 8 + 8 + (leaderTime == 0 ? 0 : 8), (Reply: message, Time: leaderTime), static (span, in m) =>
     {
@@ -179,7 +184,8 @@ internal static class PeerCodec
     }
 
     /// <summary>
-    /// The entries' payloads are views of the frame; <paramref name="entries"/> is reused storage for them.
+    /// Reads an append. The payloads are slices of the frame, and the entries are stored in the reusable array
+    /// <paramref name="entries"/>.
     /// </summary>
     public static AppendRequest ReadAppendRequest(ref ByteReader reader, ref LogEntry[] entries)
     {
@@ -246,11 +252,11 @@ internal static class PeerCodec
         writer.End();
     }
 
-    /// <summary>The quiet interval is sent only by an idle leader that announces one.</summary>
+    /// <summary>The size of the fields after the entries. QuietFor is included only if it is not zero.</summary>
     private static int TailSize(in AppendRequest m) =>
         AppendTailSize + (m.QuietFor > TimeSpan.Zero ? sizeof(long) : 0);
 
-    /// <summary>Older nodes ignore what follows the entries.</summary>
+    /// <summary>Writes the fields after the entries, which older releases ignore.</summary>
     private static void WriteTail(Span<byte> tail, in AppendRequest m, long saveTurn)
     {
         ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(saveTurn);

@@ -10,7 +10,8 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerLink : IPeerLink, IDisposable
 {
-    // Above the largest window of appends. It is reached only if the peer does not read and Raft's flow control fails.
+    // Frames are dropped while this many bytes are queued. The limit exceeds Raft's largest send window, so it is
+    // reached only if the peer does not read and Raft's flow control fails.
     private const int MaxQueuedBytes = 256 * 1024 * 1024;
 
     // Twice the default size limit of an append with ordinary entries.
@@ -81,7 +82,10 @@ public sealed class PeerLink : IPeerLink, IDisposable
     /// </summary>
     internal bool HasOutbound => _outbound is not null;
 
-    /// <summary>The peer's own connection, if the protocol is two-way. Used while there is no outbound one.</summary>
+    /// <summary>
+    /// The send queue of the connection that the peer opened, if the protocol is two-way. Frames are sent on it while
+    /// there is no outbound connection.
+    /// </summary>
     internal SendQueue? Inbound
     {
         set => _inbound = value;

@@ -5,8 +5,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Keeps one <see cref="PeerLink"/> to each other member, and to each non-member with an inbound connection. Changes
-/// and the queries about inbound connections need the consensus lock; the links can be read by any thread.
+/// Keeps one <see cref="PeerLink"/> to each other member, and to each non-member with an inbound connection. Methods
+/// that change the mesh or query its inbound connections need the consensus lock; the links can be read by any thread.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger) : IPeerLinks, IDisposable

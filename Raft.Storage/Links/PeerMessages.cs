@@ -81,9 +81,10 @@ internal abstract class PeerMessages
     {
         if (QueueTo(to, PeerFrame.AppendReply) is { } queue)
         {
-            // While there is a status to report, the leader must keep sending heartbeats to be answered.
-            PeerStatusFlags signs = StatusFlags;
-            PeerCodec.Write(queue, message with { IsQuiet = message.IsQuiet && signs == 0 }, WallClock, signs);
+            // Status flags travel only in replies. While any flag is set, decline the idle heartbeat interval, so that
+            // the leader keeps sending heartbeats to reply to.
+            PeerStatusFlags flags = StatusFlags;
+            PeerCodec.Write(queue, message with { IsQuiet = message.IsQuiet && flags == 0 }, WallClock, flags);
         }
     }
 

@@ -39,15 +39,15 @@ public sealed class PeerFrameContext
 }
 
 /// <summary>
-/// Reads the frames of a connection from another node, after the handshake. A frame starts with the length of its rest
-/// (4 bytes, little-endian) and its kind (1 byte). The kinds 10 to 12 are reserved for the host.
+/// Reads the frames of a connection from another node, after the handshake. A frame starts with its length, not
+/// counting this field (4 bytes, little-endian), and its kind (1 byte). The kinds 10 to 12 are reserved for the host.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public static class PeerSession
 {
     private const int MinCapacity = 64 * 1024;
 
-    // A larger frame is handed over together with its array.
+    // The buffer of a larger frame is not reused, so the receiver may keep the frame without copying it.
     private const int MaxReusedCapacity = 4 * 1024 * 1024;
 
     /// <summary>

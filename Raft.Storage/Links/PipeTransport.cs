@@ -6,8 +6,9 @@ namespace Raft.Storage.LowLevel;
 /// <summary>A connection over a pipe that a <see cref="RaftTransport"/> has supplied.</summary>
 /// <remarks>
 /// Completing a pipe recycles its memory, but any thread may close a transport while another one sends, or parses a
-/// segment. So <see cref="Close"/> only cancels the pending operations, and each direction is completed after its user
-/// has finished. Whatever the pipe throws becomes an <see cref="IOException"/>, like the failure of a socket.
+/// segment. So <see cref="Close"/> only cancels the pending operations, and each direction is completed only after the
+/// pending send or the reader has finished. Whatever the pipe throws becomes an <see cref="IOException"/>, like the
+/// failure of a socket.
 /// </remarks>
 internal sealed class PipeTransport(IDuplexPipe pipe) : Transport
 {

@@ -19,9 +19,9 @@ public interface ISendTarget
 /// next takes all that was appended meanwhile, so a busy connection costs one system call per batch.
 /// </summary>
 /// <remarks>
-/// A connection's own writer allows one producer, and no writes during a flush, but consensus and the apply loop must
-/// never wait for a slow receiver. A second pipe as the queue would copy large replies, and take several times as long
-/// per flush. Callers enforce their limits through <see cref="QueuedBytes"/>.
+/// The connection's PipeWriter cannot serve as the queue: it allows only one producer and no writes during a flush, but
+/// consensus and the apply loop must never wait for a slow receiver. A separate Pipe would copy large replies, and take
+/// several times as long per flush. Callers enforce their limits through <see cref="QueuedBytes"/>.
 /// </remarks>
 /// <param name="transport">The connection.</param>
 /// <param name="onFailure">Called after a failed send or allocation has closed the queue.</param>
@@ -38,7 +38,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     // Larger buffers return to the pool after use.
     private const int MaxIdleCapacity = 64 * 1024;
 
-    // A large reply yields its thread after this many bytes, because that thread also serves other connections.
+    // The send loop yields its thread after this many bytes, because that thread also serves other connections.
     private const int MaxBytesWithoutYield = 1024 * 1024;
 
     private readonly Lock _lock = new();

@@ -23,7 +23,9 @@ internal interface IDeferredWork
 [Experimental(LowLevelApi.Id)]
 public sealed class SocketLoop
 {
-    /// <summary>The runtime's environment variable for its number of socket threads. It also sets the loops'.</summary>
+    /// <summary>
+    /// The runtime's environment variable for its number of socket threads. It also sets the number of socket loops.
+    /// </summary>
     public const string CountVariable = "DOTNET_SYSTEM_NET_SOCKETS_THREAD_COUNT";
 
     /// <summary>If this environment variable is 0, Linux uses the portable path on System.IO.Pipelines, too.</summary>
@@ -113,14 +115,15 @@ public sealed class SocketLoop
     internal static EpollTransport Register(Socket socket) => Next.Add(socket, onAccepted: null);
 
     /// <summary>
-    /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. On another
-    /// thread, its first request could overtake an earlier one of another connection.
+    /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. If the callback
+    /// ran on another thread, the connection's first request could overtake an earlier one of another connection.
     /// </summary>
     internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Add(socket, onAccepted);
 
     /// <summary>
     /// Defers work to the end of the current iteration. Returns false if this thread is in no iteration, or the batch
-    /// is already too old; the caller must then do the work now, which also covers those who deferred it before.
+    /// is already too old; the caller must then do the work now. Doing so also serves the earlier callers that deferred
+    /// the same work.
     /// </summary>
     internal static bool TryDefer(IDeferredWork work)
     {
@@ -190,7 +193,10 @@ public sealed class SocketLoop
 
     private void StartThread() => new Thread(Run) { Name = "sockets", IsBackground = true }.Start();
 
-    /// <summary>The thread that ends its inline work races with the watchdog. The winner owns the loop.</summary>
+    /// <summary>
+    /// Claims the loop. A thread that finishes its inline work competes with <see cref="ReplaceStalledThreads"/>, and
+    /// only one of the two succeeds.
+    /// </summary>
     private bool TryClaim(long since) => Interlocked.CompareExchange(ref _inlineSince, 0, since) == since;
 
     private void Run()

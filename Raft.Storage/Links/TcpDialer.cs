@@ -18,7 +18,9 @@ public static class TcpDialer
     /// <param name="timeout">The limit for connecting, and again for the TLS handshake.</param>
     /// <param name="tls">The TLS settings, or null for plain TCP.</param>
     /// <param name="cancellation">Cancels the attempt.</param>
-    /// <param name="avoidsSocketLoop">Whether to use the runtime's sockets on Linux, too, as suits a tool.</param>
+    /// <param name="avoidsSocketLoop">
+    /// Whether to use the runtime's sockets even on Linux. A command-line tool has no need for the epoll thread.
+    /// </param>
     /// <exception cref="SocketException">The host is unknown or unreachable, or refuses the connection.</exception>
     /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
     public static async Task<Transport> ConnectAsync(string host, int port, TimeSpan timeout,

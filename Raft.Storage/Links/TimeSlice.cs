@@ -15,12 +15,16 @@ internal struct TimeSlice
     private long _startedAt;
 
     /// <summary>Completes synchronously during the slice, and on the thread pool after it.</summary>
-    /// <param name="unread">The bytes that wait to be processed. The slice starts with the first of them: a connection
-    /// that yielded because it had been idle would be overtaken by later requests.</param>
+    /// <param name="unread">
+    /// The bytes that wait to be processed. The slice starts only when there are some. If idle time counted, a
+    /// connection would yield just as its request arrives, and later requests of other connections would overtake it.
+    /// </param>
     public ValueTask YieldIfExpiredAsync(int unread) =>
         unread == 0 ? ValueTask.CompletedTask : YieldIfExpiredAsync(unread, Platform.TickCount);
 
-    /// <summary>Passes a read through. If it has to wait, the thread is released and the slice ends.</summary>
+    /// <summary>
+    /// Returns the read unchanged. If the read is still pending, the connection releases the thread, so the slice ends.
+    /// </summary>
     public ValueTask<int> Track(ValueTask<int> read)
     {
         _startedAt = read.IsCompleted ? _startedAt : 0;

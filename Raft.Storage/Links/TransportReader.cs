@@ -13,9 +13,9 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// <para>
 /// Messages are parsed in place, in the pipe's segment. Only a message that spans several reads is assembled in a
-/// buffer. That buffer grows geometrically, so copying is linear in the size of the message, and in proportion to the
-/// bytes received, so a peer cannot allocate memory by announcing a length. A socket of the epoll loop bypasses the
-/// pipe and receives directly into the buffer.
+/// buffer. That buffer grows geometrically, so copying is linear in the size of the message. It also grows only in
+/// proportion to the bytes actually received, so a peer cannot exhaust memory by announcing a huge length. A socket of
+/// the epoll loop bypasses the pipe and receives directly into the buffer.
 /// </para>
 /// <para>
 /// A read has two steps, <see cref="ReceiveAsync"/> and <see cref="Accept"/>, so that <see cref="Unread"/> changes only
@@ -60,11 +60,14 @@ public sealed class TransportReader
     /// <summary>The memory held for input, in bytes. Other threads may read it as an estimate.</summary>
     public int Capacity => _buffer.Length + (_epoll is null ? Transport.SegmentSize : 0);
 
-    /// <summary>Whether a <see cref="ReadAhead"/> has been started and not yet taken over.</summary>
+    /// <summary>
+    /// Whether a <see cref="ReadAhead"/> has been started, and no <see cref="ReceiveAsync"/> has returned it yet.
+    /// </summary>
     public bool IsReadingAhead => _readAhead is not null;
 
     /// <summary>
-    /// Removes bytes from the start of <see cref="Unread"/>. Their memory stays valid as long as that.
+    /// Removes bytes from the start of <see cref="Unread"/>. Their memory stays valid until the next read is started or
+    /// accepted.
     /// </summary>
     public void Consume(int count)
     {
@@ -106,7 +109,7 @@ public sealed class TransportReader
 
     /// <summary>
     /// Starts a read, unless one is pending, and returns it. The caller may stop waiting and go on parsing: the next
-    /// <see cref="ReceiveAsync"/> takes the read over.
+    /// <see cref="ReceiveAsync"/> returns this read instead of starting another.
     /// </summary>
     /// <param name="needed">The minimum length of the incomplete message, as far as it is known.</param>
     public Task ReadAhead(int needed) => _readAhead ??= StartRead(needed).AsTask();
@@ -132,15 +135,15 @@ public sealed class TransportReader
     }
 
     /// <summary>
-    /// Tunes the buffer for peer frames, which are few connections with large batches, and whose header gives their
-    /// exact length.
+    /// Tunes the buffer for a peer connection. There are few of those, they carry large batches, and each frame's
+    /// header gives its exact length.
     /// </summary>
     internal void ExpectFrames(int minCapacity, int maxIdleCapacity) =>
         (_minCapacity, _maxIdleCapacity, _areLengthsExact) = (minCapacity, maxIdleCapacity, true);
 
     /// <summary>
-    /// Gives up the buffer, so that the bytes consumed last stay valid for good. False if they are in the pipe's
-    /// memory, or a pending read uses the buffer.
+    /// Stops reusing the current buffer, so that the caller may keep the bytes that it consumed last. False if they are
+    /// in the pipe's memory, or a pending read uses the buffer.
     /// </summary>
     internal bool TryDetachConsumed()
     {

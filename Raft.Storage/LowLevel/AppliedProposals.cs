@@ -4,14 +4,14 @@ using System.Diagnostics.CodeAnalysis;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The latest applied sequence number of each recent session of each node. It is replicated state, and belongs in every
-/// snapshot. A node that receives a snapshot instead of entries learns from it which of its proposals took effect, and
-/// sends the others again.
+/// The latest applied sequence number of each recent session of each node; a session is one run of a node's process.
+/// This table is replicated state, and belongs in every snapshot. A node that receives a snapshot instead of entries
+/// learns from it which of its proposals took effect, and sends the others again.
 /// </summary>
 /// <remarks>
-/// One session for each node is not enough. The network may deliver a proposal of an earlier session after those of the
-/// current one, and session ids have no order. The current session would then find nothing of its own, and repeat
-/// writes that were applied.
+/// Remembering one session per node is not enough. The network may deliver a proposal of an earlier session after those
+/// of the current one, and session ids have no order. That late proposal would replace the record of the current
+/// session, whose node would then resend writes that were already applied.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
 public sealed class AppliedProposals
@@ -46,7 +46,7 @@ public sealed class AppliedProposals
     }
 
     /// <summary>
-    /// The sequence number above which no proposal of a session is applied: 0 if none is, and
+    /// Returns an upper bound for the applied sequence numbers of a session: the latest one, 0 if none was applied, and
     /// <see cref="long.MaxValue"/> if the session may have been evicted.
     /// </summary>
     internal long Latest(long session) =>
@@ -55,8 +55,9 @@ public sealed class AppliedProposals
         : sessions.Count == SessionsPerNode ? long.MaxValue : 0;
 
     /// <summary>
-    /// Encodes the table: each session and its sequence number, 8 bytes each, little-endian. Release 0.2.0 keeps the
-    /// last record of each node, which is the one that it would have written.
+    /// Encodes the table: each session and its sequence number, 8 bytes each, little-endian. Release 0.2.0 remembers
+    /// one session per node. When it reads this table it keeps each node's last record, which is the most recently
+    /// applied session, as it expects.
     /// </summary>
     public byte[] Encode()
     {

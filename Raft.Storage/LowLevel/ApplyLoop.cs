@@ -11,8 +11,8 @@ public enum ApplyThreading
     Dedicated,
 
     /// <summary>
-    /// On the thread that brings the work if the loop is idle, which saves a thread switch for each request. A backlog
-    /// or a slow item moves to the dedicated thread.
+    /// On the thread that submits the work, if the loop is idle, which saves a thread switch for each request. A
+    /// backlog or a slow item moves to the dedicated thread.
     /// </summary>
     Inline,
 
@@ -84,18 +84,22 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>
     /// Queues an action after all work that is queued so far. It does not run before <see cref="Signal"/>, so this may
-    /// be called within a step.
+    /// be called under the consensus lock.
     /// </summary>
     public abstract void Enqueue(Action action);
 
-    /// <summary>Lets the queued work run, possibly on this thread. Must not be called within a step.</summary>
+    /// <summary>
+    /// Lets the queued work run, possibly on this thread. Must not be called under the consensus lock.
+    /// </summary>
     public void Signal()
     {
         if (HasQueuedWork)
             _executor?.Signal();
     }
 
-    /// <summary>Runs an action on the loop, without waiting for it. Must not be called within a step.</summary>
+    /// <summary>
+    /// Runs an action on the loop, without waiting for it. Must not be called under the consensus lock.
+    /// </summary>
     public void Post(Action action)
     {
         Enqueue(action);
@@ -139,7 +143,9 @@ public abstract class ApplyLoop : IDisposable
     /// millisecond after each slice, so that requests get most of the time. Must not be called on the loop.
     /// </summary>
     /// <param name="slice">Does a part of the job, and returns true when the job is complete.</param>
-    /// <param name="mustPause">Whether to pause even if the loop is idle, such as for a full buffer.</param>
+    /// <param name="mustPause">
+    /// Whether to pause even if the loop is idle, for example because the job's output buffer is full.
+    /// </param>
     /// <exception cref="OperationCanceledException">The loop has stopped.</exception>
     public void InvokeInSlices(Func<bool> slice, Func<bool> mustPause)
     {
@@ -184,10 +190,12 @@ public abstract class ApplyLoop : IDisposable
     internal void Attach(RaftReplica replica) => _replica = _replica is null
         ? replica : throw new InvalidOperationException("The apply loop belongs to another replica.");
 
-    /// <summary>Continues after a snapshot that has become the state.</summary>
+    /// <summary>Moves the applied index to the last entry of a snapshot that has been loaded.</summary>
     internal void ResetTo(RaftSnapshot snapshot) => SetApplied(snapshot.Id.Last, snapshot.Time);
 
-    /// <summary>Records that an entry is part of the state. Call it for every entry, before answering it.</summary>
+    /// <summary>
+    /// Records that an entry has been applied. Call it for every entry, before replying to the entry's client.
+    /// </summary>
     protected void SetApplied(EntryId entry, long time)
     {
         LastApplied = entry;
@@ -196,7 +204,7 @@ public abstract class ApplyLoop : IDisposable
     }
 
     /// <summary>Called before each batch.</summary>
-    /// <param name="isInline">Whether the batch runs on the thread that brought the work.</param>
+    /// <param name="isInline">Whether the batch runs on the thread that submitted the work.</param>
     protected virtual void OnBatchStarting(bool isInline)
     {
     }
@@ -222,7 +230,7 @@ public abstract class ApplyLoop : IDisposable
         _stopped.TrySetResult();
     }
 
-    /// <summary>Runs one batch. False if work remains, which is for the dedicated thread.</summary>
+    /// <summary>Runs one batch. Returns false if work remains, which the dedicated thread must then run.</summary>
     private protected abstract bool RunBatch(bool isInline);
 
     private bool Drain(bool isInline)

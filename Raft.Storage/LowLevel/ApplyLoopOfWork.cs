@@ -25,7 +25,7 @@ public delegate void WorkVisitor<TWork>(in TWork work);
 /// Any thread appends to one array, while the loop works through another. The two are swapped when the loop needs more
 /// work, so it takes the lock once for each batch.
 /// </remarks>
-/// <typeparam name="TWork">An item of work: an entry with its waiter, a read, an action.</typeparam>
+/// <typeparam name="TWork">An item of work: a committed entry, a read or an action.</typeparam>
 [Experimental(LowLevelApi.Id)]
 public abstract class ApplyLoop<TWork> : ApplyLoop
     where TWork : struct
@@ -57,7 +57,8 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     private protected sealed override bool HasQueuedWork => Volatile.Read(ref _queueLength) != 0;
 
     /// <summary>
-    /// Queues an item. It does not run before <see cref="ApplyLoop.Signal"/>, which a replica calls after each step.
+    /// Queues an item. It does not run before <see cref="ApplyLoop.Signal"/>, which a replica calls after each input to
+    /// Raft.
     /// </summary>
     public void Enqueue(in TWork work)
     {
@@ -70,8 +71,12 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
         }
     }
 
-    /// <summary>Shows the items that wait after the current batch, to an item that runs for long.</summary>
-    /// <param name="visited">How many were shown by earlier calls during this item. It is updated.</param>
+    /// <summary>
+    /// Visits the items queued after the current batch, so that a long-running item can inspect what waits for it.
+    /// </summary>
+    /// <param name="visited">
+    /// How many items the running item has already visited; they are skipped. The call updates this count.
+    /// </param>
     /// <param name="visitor">Called for each further item, under the queue's lock.</param>
     public void VisitQueued(ref int visited, WorkVisitor<TWork> visitor)
     {
@@ -90,11 +95,12 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     protected abstract WorkResult Execute(in TWork work, bool isInline);
 
     /// <summary>Lets the state machine load what the next items need into the processor's cache.</summary>
-    /// <returns>How many of the items that covers; at least one.</returns>
+    /// <returns>How many of the items were prefetched; at least one.</returns>
     protected virtual int Prefetch(ReadOnlySpan<TWork> upcoming) => upcoming.Length;
 
     /// <summary>
-    /// Shows all items that may be unfinished, from any thread. Some may have finished, or be cleared meanwhile.
+    /// Visits all items that may be unfinished. Callable from any thread, so the visitor may also see items that have
+    /// just finished or have been reset to their default value.
     /// </summary>
     private protected void VisitUnfinished(WorkVisitor<TWork> visitor)
     {
@@ -132,7 +138,8 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
                     return false;
             }
 
-            // The dedicated thread may never find the queue empty, so it completes each batch by itself.
+            // Under load the queue may never become empty, so the dedicated thread returns after each batch to let
+            // OnBatchCompleted run.
             if (!isInline)
                 return !HasQueuedWork;
         }

@@ -6,13 +6,14 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Shares a member's disk between the log and the next snapshot. Only a snapshot can shorten the log, so a disk without
-/// space for one would stay full for ever. A snapshot is therefore due while it still fits, and the leader refuses data
-/// with which it would not.
+/// space for one would stay full for ever. A snapshot is therefore due while it still fits, and the leader refuses
+/// writes that would leave too little space for the next snapshot.
 /// </summary>
 /// <remarks>
-/// As the disk fills, each refusal leaves space for what is refused later: first entries that add data, then all
-/// entries, then the snapshot being written, and last the log itself. The next snapshot is assumed to be no larger than
-/// the latest one plus the log. Members are called within a step unless they say otherwise.
+/// As the disk fills, writes are refused in stages, each of which preserves space for the later ones: first entries
+/// that add data, then all entries, then the snapshot being written, and last the log's own writes. The next snapshot
+/// is assumed to be no larger than the latest one plus the log. Methods and properties need the consensus lock unless
+/// they are documented as thread-safe.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
 public sealed class DiskBudget
@@ -33,6 +34,8 @@ public sealed class DiskBudget
     private long _logSize;
     private volatile bool _isNarrow;
     private volatile bool _isFilling;
+
+    // Whether so many followers report a full disk that the other voters are no majority.
     private bool _lacksMajority;
     private bool _canSave = true;
     private long _refusingSince;
@@ -41,35 +44,38 @@ public sealed class DiskBudget
         (_maxLogBytes, _maxSnapshotBytes, _time, _logger) = (maxLogBytes, maxSnapshotBytes, time, logger);
 
     /// <summary>
-    /// The size of the log from which a snapshot is due: the configured limit, or a third of the space beside the
-    /// latest snapshot. The second third is for a snapshot of entirely new data, and the last for the entries written
-    /// meanwhile. Any thread.
+    /// The log size at which a snapshot is due: the configured limit or, if that is less, a third of the space
+    /// available besides the latest snapshot. Another third is for the next snapshot, which may grow by the size of the
+    /// log, and the last third is for the entries written while that snapshot is taken. Thread-safe.
     /// </summary>
     internal long LogLimit
     {
         get
         {
             long free = Log.FreeBytes;
-            long room = free > long.MaxValue / 2 ? free
+            long available = free > long.MaxValue / 2 ? free
                 : free + _files!.Snapshots.Unfinished + Log.FileSize - _files.Snapshots.Size - Reserve;
-            return Math.Min(_maxLogBytes(), Math.Max(room / 3, Reserve / 2));
+            return Math.Min(_maxLogBytes(), Math.Max(available / 3, Reserve / 2));
         }
     }
 
-    /// <summary>Whether the disk space, and not the configuration, limits the log. Any thread.</summary>
+    /// <summary>Whether the disk space, and not the configuration, limits the log. Thread-safe.</summary>
     internal bool IsNarrow => _isNarrow;
 
-    /// <summary>Whether the log fills a small disk so fast that the next check is due soon. Any thread.</summary>
+    /// <summary>Whether the log fills a small disk so fast that the next check is due soon. Thread-safe.</summary>
     internal bool IsFilling => _isFilling;
 
-    /// <summary>Whether this member's disk is too full for more data. Any thread.</summary>
+    /// <summary>Whether this member's disk is too full for more data. Thread-safe.</summary>
     public bool IsFull => Log.FreeBytes < Needed;
 
-    /// <summary>The space that data never uses: a sixteenth of the disk, and at most 64 MB.</summary>
+    /// <summary>
+    /// The space that is kept free when writes that add data are refused: a sixteenth of the disk, and at most 64 MB.
+    /// </summary>
     private long Reserve => Math.Clamp(_size / 16, Megabyte, 64 * Megabyte);
 
     /// <summary>
-    /// The free space below which data is refused: that for the next snapshot, which may hold the whole log.
+    /// The free space below which writes that add data are refused: the reserve plus the space for the next snapshot,
+    /// which may grow by the size of the whole log.
     /// </summary>
     private long Needed => Volatile.Read(ref _neededBesideLog) + Log.FileSize - _files!.Snapshots.Unfinished;
 
@@ -77,7 +83,8 @@ public sealed class DiskBudget
 
     /// <summary>Called before the log is opened.</summary>
     /// <returns>
-    /// The log's settings for this disk. A small disk gets small segments, because only whole ones can be deleted.
+    /// The log's settings for this disk. A small disk gets small segments, because the log frees space only by deleting
+    /// entire segments.
     /// </returns>
     internal RaftLogOptions Begin(ReplicaFiles files, RaftLogOptions log)
     {

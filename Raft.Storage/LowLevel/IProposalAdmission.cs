@@ -12,13 +12,14 @@ public interface IProposalCondition
     /// <summary>The size of its encoding in bytes.</summary>
     int Length { get; }
 
-    /// <summary>Writes its encoding, which has to tell its own end.</summary>
+    /// <summary>Writes the encoding. No length is sent with it, so it must be self-delimiting.</summary>
     /// <param name="destination">Has exactly <see cref="Length"/> bytes.</param>
     void Write(Span<byte> destination);
 }
 
 /// <summary>
-/// Decides whether a forwarded or queued proposal may enter the log, right before it does. Called within a step.
+/// Decides whether a forwarded or queued proposal may enter the log, right before it does. Called under the consensus
+/// lock.
 /// </summary>
 /// <typeparam name="TWaiter">Identifies a request.</typeparam>
 [Experimental(LowLevelApi.Id)]
@@ -32,13 +33,17 @@ public interface IProposalAdmission<TWaiter>
     /// <returns><see cref="ProposalRefusal.None"/> if it may enter the log.</returns>
     ProposalRefusal Admit(RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload);
 
-    /// <summary>On the leader: further checks a queued proposal of its own, whose payload was admitted.</summary>
+    /// <summary>
+    /// On the leader: an additional check for a queued proposal that was submitted at the leader itself. Called after
+    /// the other overload has admitted the payload.
+    /// </summary>
     ProposalRefusal Admit(RaftServer server, RaftLog log, in TWaiter waiter) => ProposalRefusal.None;
 
     /// <summary>On a follower, before a proposal is sent: provides its condition.</summary>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="wasSent">
-    /// Whether a leader may have appended it already. Then only the leader can abort it, and the result must be true.
+    /// Whether the proposal was sent before, so that a leader may have appended it. If so, only the leader can abort
+    /// the proposal, and this method must return true.
     /// </param>
     /// <param name="condition">Null if it has none.</param>
     /// <returns>False to abort the proposal.</returns>
@@ -49,7 +54,7 @@ public interface IProposalAdmission<TWaiter>
     }
 
     /// <summary>On the leader: decodes the condition at the beginning of some bytes.</summary>
-    /// <exception cref="FormatException">They are malformed.</exception>
+    /// <exception cref="FormatException">The bytes are malformed.</exception>
     IProposalCondition ReadCondition(ReadOnlyMemory<byte> bytes, out int length) =>
         throw new FormatException("A proposal has a condition, but this node knows none.");
 }

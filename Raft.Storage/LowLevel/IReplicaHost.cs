@@ -10,8 +10,8 @@ namespace Raft.Storage.LowLevel;
 public interface IReplicaHost
 {
     /// <summary>
-    /// The timestamp for new entries, in Unix milliseconds. <see cref="PeerClocks.MajorityTime"/> of
-    /// <see cref="RaftReplica.Clocks"/> protects it from one wrong clock. Read by any thread.
+    /// The timestamp for new entries, in Unix milliseconds. Return <see cref="PeerClocks.MajorityTime"/> of
+    /// <see cref="RaftReplica.Clocks"/> to tolerate a wrong clock on one member. Read by any thread.
     /// </summary>
     long EntryTime { get; }
 
@@ -22,14 +22,14 @@ public interface IReplicaHost
     TimeSpan TickInterval => TimeSpan.FromMilliseconds(25);
 
     /// <summary>
-    /// Called within a step when this member has become the leader. Entries that are appended here precede all queued
-    /// proposals.
+    /// Called under the consensus lock when this member has become the leader. Entries that are appended here precede
+    /// all queued proposals.
     /// </summary>
     void OnBecameLeader(RaftServer server)
     {
     }
 
-    /// <summary>Called at the end of every step, before the lock is released.</summary>
+    /// <summary>Called at the end of every step (one input to Raft), before the consensus lock is released.</summary>
     void OnStepCompleted(RaftServer server)
     {
     }
@@ -45,24 +45,26 @@ public interface IReplicaHost
     void Fail(Exception exception);
 }
 
-/// <summary>Receives what a <see cref="RaftReplica{TWaiter}"/> decides.</summary>
+/// <summary>Receives the committed entries and the request outcomes of a <see cref="RaftReplica{TWaiter}"/>.</summary>
 /// <remarks>
-/// Each waiter comes back exactly once: in <see cref="OnCommitted"/>, <see cref="OnReadConfirmed"/>,
-/// <see cref="OnRefused"/> or <see cref="OnLost"/>. These methods are called within a step, so they must not block or
-/// begin another step. They usually queue an item for the <see cref="ApplyLoop{TWork}"/>, which keeps their order.
+/// A waiter is the value that the host passes with a proposal or a read. The replica hands each waiter back exactly
+/// once: in <see cref="OnCommitted"/>, <see cref="OnReadConfirmed"/>, <see cref="OnRefused"/> or <see cref="OnLost"/>.
+/// These methods are called within a step, so they must not block or begin another step. They usually queue an item for
+/// the <see cref="ApplyLoop{TWork}"/>, which keeps their order.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
 [Experimental(LowLevelApi.Id)]
 public interface IReplicaHost<TWaiter> : IReplicaHost
 {
     /// <summary>
-    /// Whether a request keeps waiting when its leader is lost. For a proposal, all members must understand the
-    /// <see cref="ProposalHeader"/>.
+    /// Whether a request keeps waiting when its leader is lost. Return true for a proposal only if all members
+    /// understand the <see cref="ProposalHeader"/>.
     /// </summary>
     bool SurvivesLeaderChange(in TWaiter waiter) => true;
 
     /// <summary>
-    /// Whether a proposal that could not be sent at once is no longer wanted. Asked only while no leader can commit it.
+    /// Whether a proposal that could not be sent at once is no longer wanted. Called only while no leader can commit
+    /// the proposal, so dropping it is safe.
     /// </summary>
     bool IsWithdrawn(in TWaiter waiter) => false;
 

@@ -14,9 +14,9 @@ namespace Raft.Storage.LowLevel;
 public sealed record SnapshotCapture(Func<Stream, ulong> Write, bool IsConcurrent = false, Action? Release = null);
 
 /// <summary>
-/// Writes and reads the snapshot file of a state machine. <see cref="SnapshotManager"/> decides when. The file must
-/// hold the last entry, its time, the members and the <see cref="Proposals"/> together with the state, so that no crash
-/// can separate them.
+/// Writes and reads the snapshot file of a state machine. <see cref="SnapshotManager"/> decides when to do so. The file
+/// must hold the last entry, its time, the members and the <see cref="Proposals"/> together with the state, so that no
+/// crash can separate them.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface ISnapshotFormat
@@ -28,8 +28,8 @@ public interface ISnapshotFormat
     long MaxSnapshotBytes => long.MaxValue;
 
     /// <summary>
-    /// The proposals that the state holds. After a snapshot from the leader, they tell which of this node's pending
-    /// proposals took effect and which have to be sent again.
+    /// The ids of the proposals that have been applied to the state. After a snapshot from the leader, they show which
+    /// of this node's pending proposals took effect and which have to be sent again.
     /// </summary>
     AppliedProposals Proposals { get; }
 
@@ -63,7 +63,8 @@ public interface ISnapshotFormat
     }
 
     /// <summary>
-    /// Called within a step when a snapshot from the leader is complete. Work that is queued already still runs first.
+    /// Called under the consensus lock when a snapshot from the leader has been received in full. Work already queued
+    /// on the apply loop runs before the installation begins.
     /// </summary>
     void OnReceived()
     {

@@ -11,10 +11,12 @@ namespace Raft.Storage.LowLevel;
 public readonly record struct ProposalId(long Session, long Sequence);
 
 /// <summary>
-/// The header by which a payload carries a <see cref="ProposalId"/>: a marker, the session (8 bytes) and the sequence
-/// number (8 bytes), little-endian. It is removed before the entry reaches the state machine.
+/// The header by which a payload carries a <see cref="ProposalId"/>: a fixed prefix (the marker), the session (8 bytes)
+/// and the sequence number (8 bytes), little-endian. It is removed before the entry reaches the state machine.
 /// </summary>
-/// <param name="marker">No payload without a header may begin with these bytes.</param>
+/// <param name="marker">
+/// The prefix that identifies a header. A payload without a header must not begin with these bytes.
+/// </param>
 [Experimental(LowLevelApi.Id)]
 public sealed class ProposalHeader(byte[] marker)
 {

@@ -2,11 +2,11 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>Why a leader does not append a proposal. The numbers are sent on the wire, and never change.</summary>
+/// <summary>Why a leader does not append a proposal. The values are sent to peers, so they must not change.</summary>
 [Experimental(LowLevelApi.Id)]
 public enum ProposalRefusal : byte
 {
-    /// <summary>The proposal is accepted. Never sent.</summary>
+    /// <summary>The proposal is accepted. This value is never sent to a peer.</summary>
     None = 0,
 
     /// <summary>The leader cannot append it now. It is sent again, with all later proposals.</summary>
@@ -25,10 +25,14 @@ public enum ProposalRefusal : byte
     OutOfMemory = 5,
 
     /// <summary>
-    /// Its proposer no longer wants it (<see cref="IReplicaHost{TWaiter}.IsWithdrawn"/>). Never sent.
+    /// Its proposer no longer wants it (<see cref="IReplicaHost{TWaiter}.IsWithdrawn"/>). This value is never sent to a
+    /// peer.
     /// </summary>
     Withdrawn = 254,
 
-    /// <summary>No leader received it in time, or the leader's reason for refusing it was lost. Never sent.</summary>
+    /// <summary>
+    /// No leader received it in time, or the leader's reason for refusing it was lost. This value is never sent to a
+    /// peer.
+    /// </summary>
     Unspecified = 255,
 }

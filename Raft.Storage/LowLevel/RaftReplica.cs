@@ -14,9 +14,9 @@ namespace Raft.Storage.LowLevel;
 /// <see cref="Start(RaftOptions)"/>, and finally <see cref="Dispose"/>.
 /// </para>
 /// <para>
-/// Every input to Raft is a <i>step</i>: it runs under one short lock, on the thread that brings it. After the lock is
-/// released, the same thread sends the messages and signals the <see cref="ApplyLoop"/>. Members may be called from any
-/// thread, unless they say otherwise.
+/// Every input to Raft is a <i>step</i>: it runs under one short lock, on the calling thread. After the lock is
+/// released, the same thread sends the messages and signals the <see cref="ApplyLoop"/>. Methods and properties are
+/// thread-safe unless documented otherwise.
 /// </para>
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
@@ -55,7 +55,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Raised periodically within a step, while the replica runs.</summary>
     public event Action<RaftServer>? Housekeeping;
 
-    /// <summary>Raised on the log's thread after a sync, when Raft has been told.</summary>
+    /// <summary>Raised on the log's thread after a sync, once the sync has been reported to Raft.</summary>
     public event Action<RaftLog>? LogSynced;
 
     /// <summary>Raised within a step when the role, the term or the leader has changed.</summary>
@@ -93,8 +93,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     /// <summary>The time until the next tick is due.</summary>
     /// <remarks>
-    /// An election begins at its exact time. If it were rounded up to a common interval, two servers that drew
-    /// different timeouts would still collide again and again.
+    /// The tick is scheduled for the exact moment at which the election timeout expires. If timeouts were rounded up to
+    /// a common tick interval, servers that drew different timeouts would still campaign together and split the vote.
     /// </remarks>
     internal TimeSpan UntilTick
     {
@@ -202,8 +202,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>
-    /// Runs an action under the lock of the steps, also before the start, and then sends what it has queued. The links
-    /// to other members are changed in this way.
+    /// Runs an action under the consensus lock, even if Raft has not started, and then sends the messages that the
+    /// action has queued. Use it to change the links to other members.
     /// </summary>
     public void Synchronize(Action action)
     {
@@ -218,7 +218,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        // The link is not read until this returns. A socket loop usually defers the apply loop until it has read all.
+        // Do not run the apply loop inline here, because the connection is not read until this method returns. On a
+        // socket loop the apply loop is usually signalled later anyway, after all ready connections have been read.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
     }
@@ -338,7 +339,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
         else
         {
-            // The leader waits for this thread's next sync.
+            // On a follower, do not run the apply loop on the log's thread: that would delay the next sync, which the
+            // leader is waiting for.
             using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
             Steps.LogSynced();
         }
@@ -346,7 +348,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         LogSynced?.Invoke(log);
     }
 
-    /// <summary>Nothing becomes durable any more, so a leader steps down and lets another member take over.</summary>
+    /// <summary>
+    /// Handles a failed log. Nothing can become durable any more, so a leader steps down and lets another member take
+    /// over.
+    /// </summary>
     private void OnLogFailed(Exception exception)
     {
         Step(server => server.DiskStalled(exception.Message));

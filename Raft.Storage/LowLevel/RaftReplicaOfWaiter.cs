@@ -15,7 +15,7 @@ public delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
 [Experimental(LowLevelApi.Id)]
 public enum BatchContent
 {
-    /// <summary>Nothing but the lock, which orders the batch among the callbacks.</summary>
+    /// <summary>The batch only needs the lock, so that it runs in order with the host's callbacks.</summary>
     None = 0,
 
     /// <summary>It may append or forward proposals.</summary>
@@ -26,13 +26,13 @@ public enum BatchContent
 }
 
 /// <summary>
-/// The low-level Raft node, on which <see cref="RaftNode{TResult}"/> is written. It allocates nothing per request: the
+/// The low-level Raft node, on which <see cref="RaftNode{TResult}"/> is built. It allocates nothing per request: the
 /// program passes a value of its own, the waiter, with each proposal and read, and gets it back in one callback of
 /// <see cref="IReplicaHost{TWaiter}"/>.
 /// </summary>
 /// <remarks>
-/// <see cref="TryPropose"/> and <see cref="TryRead"/> take one step for each request. <see cref="Submit{TState}"/>
-/// takes one for a whole batch, and copies nothing.
+/// <see cref="TryPropose"/> and <see cref="TryRead"/> take one step (one input to Raft, under the consensus lock) for
+/// each request. <see cref="Submit{TState}"/> takes one for a whole batch, and copies nothing.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
 [Experimental(LowLevelApi.Id)]
@@ -43,7 +43,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     /// <summary>Creates a replica that is not open yet.</summary>
     /// <param name="options">Its settings.</param>
-    /// <param name="host">Receives what Raft decides.</param>
+    /// <param name="host">Receives the committed entries and the outcomes of requests.</param>
     /// <param name="loop">Runs the state machine. It is disposed with the replica.</param>
     /// <param name="format">Writes and reads snapshots.</param>
     /// <param name="mesh">The connections to the other members; null if there will be none.</param>
@@ -111,7 +111,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     internal override RaftSteps Steps => _steps;
 
     /// <summary>Proposes a payload through the current or next leader.</summary>
-    /// <param name="payload">Is copied.</param>
+    /// <param name="payload">The payload, which is copied.</param>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="needsLeader">Whether to give up at once if no leader is known.</param>
     /// <returns>False if nothing was done, and no callback follows.</returns>
@@ -138,7 +138,10 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// </summary>
     /// <param name="content">What the batch may do.</param>
     /// <param name="state">Is passed to the batch, which then needs no closure.</param>
-    /// <param name="batch">Its server is null unless the replica runs. An exception fails the replica.</param>
+    /// <param name="batch">
+    /// Makes the calls. Its server argument is null if the replica is not running. An exception from it fails the
+    /// replica.
+    /// </param>
     public void Submit<TState>(BatchContent content, TState state, Action<RaftServer?, TState> batch)
     {
         bool isDeferred = SocketLoop.TryDefer(Driver);
@@ -183,7 +186,10 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     public Memory<byte> AllocatePayload(int length) => MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
 
     /// <summary>Within a batch, on the leader: appends an entry. The program does its own admission check.</summary>
-    /// <param name="payload">Must not change any more. It needs a header only if it begins like one.</param>
+    /// <param name="payload">
+    /// The payload, which must not be modified afterwards. It needs a <see cref="ProposalHeader"/> only if its first
+    /// bytes could be mistaken for one.
+    /// </param>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="id">The id of the entry.</param>
     /// <returns>A callback follows only if it is accepted.</returns>
@@ -200,7 +206,9 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     }
 
     /// <summary>Within a batch: queues a proposal for the current or next leader, which may be this member.</summary>
-    /// <param name="payload">Begins with a <see cref="ProposalHeader"/> of <see cref="Session"/>. It is kept.</param>
+    /// <param name="payload">
+    /// Begins with a <see cref="ProposalHeader"/> of <see cref="Session"/>. It is not copied.
+    /// </param>
     /// <param name="waiter">Identifies the proposal.</param>
     public void Forward(Memory<byte> payload, in TWaiter waiter)
     {

@@ -64,7 +64,9 @@ public sealed class ReplicaFiles : IDisposable
     /// <summary>Whether the files belong to a member of a cluster.</summary>
     public bool IsMember => Identity.ClusterId.Length > 0;
 
-    /// <exception cref="LogDamagedException">The file was damaged at the start.</exception>
+    /// <exception cref="LogDamagedException">
+    /// The metadata file was found damaged when the directory was opened.
+    /// </exception>
     internal MetadataFile MetadataFile => _metadata ?? throw _lostMetadata.Cause;
 
     /// <summary>The locked directory.</summary>
@@ -80,8 +82,8 @@ public sealed class ReplicaFiles : IDisposable
     public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
 
     /// <summary>
-    /// Whether the log is a witness's, without payloads. A marker file records that, because the log itself shows it
-    /// only from the entry that added this node.
+    /// Whether the log is a witness's, without payloads. A marker file records that, because the log does not show this
+    /// node's role until it contains the entry that added the node.
     /// </summary>
     internal bool IsWitness
     {
@@ -112,12 +114,12 @@ public sealed class ReplicaFiles : IDisposable
     public static string NewClusterId() => Metadata.NewClusterId();
 
     /// <summary>
-    /// Durably records the member's identity. This must precede anything that it does in the cluster.
+    /// Durably records the member's identity. Call it before the member takes any part in the cluster.
     /// </summary>
     /// <param name="clusterId">The id of the cluster (<see cref="NewClusterId"/>).</param>
     /// <param name="nodeId">The member's id in it.</param>
     /// <param name="isFounding">
-    /// Whether this member bootstraps the cluster, which a start after a crash has to resume.
+    /// Whether this member bootstraps the cluster, so that a restart after a crash resumes the bootstrap.
     /// </param>
     public void Enter(string clusterId, int nodeId, bool isFounding) =>
         MetadataFile.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
@@ -180,7 +182,8 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     /// <summary>
-    /// Closes the files and moves them into a subdirectory, which leaves that of a node without a cluster.
+    /// Closes the files and moves them into a subdirectory, so that the data directory looks like that of a node that
+    /// has never joined a cluster.
     /// </summary>
     /// <returns>The path of the subdirectory.</returns>
     internal string Archive(string folder)

@@ -32,15 +32,16 @@ public sealed record ReplicaOptions
     /// <summary>Draws election timeouts.</summary>
     public Random Random { get; init; } = Platform.NewRandom();
 
-    /// <summary>Receives what an operator wants to know.</summary>
+    /// <summary>Receives the replica's log messages.</summary>
     public ILogger Logger { get; init; } = NullLogger.Instance;
 
     /// <summary>Logs single messages and steps. Default: off.</summary>
     public RaftTracing Tracing { get; init; } = new(static () => RaftTrace.Off, NullLogger.Instance);
 
     /// <summary>
-    /// If set, members take snapshots one after the other, each time their log has grown by this function of the latest
-    /// snapshot's size. This suits a state machine that answers nothing while it is saved.
+    /// If set, members take snapshots one after the other, and this function maps the size of the latest snapshot to
+    /// the growth of the log, in bytes, after which the next is due. This suits a state machine that answers nothing
+    /// while it is saved.
     /// </summary>
     internal Func<long, long>? SnapshotInterval { get; init; }
 

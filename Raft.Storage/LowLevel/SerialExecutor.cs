@@ -2,13 +2,13 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Runs a drain function on one thread at a time. The thread that signals an idle executor runs the function inline,
-/// which saves a thread switch; a thread that signals a busy one only leaves a mark. Long work moves to a dedicated
-/// thread, so that it blocks no network thread.
+/// which saves a thread switch; a thread that signals a busy one only sets a flag, which makes the running thread drain
+/// again. Long work moves to a dedicated thread, so that it blocks no network thread.
 /// </summary>
 /// <remarks>
-/// Any work may turn out slow, and that must not cost leadership. So a thread that carries heartbeats never runs it
-/// (<see cref="ForbidInline"/>), and a socket loop gets a new thread if its own does not return in time
-/// (<see cref="SocketLoop.BeginInlineWork"/>).
+/// Any work may turn out to be slow, and delayed heartbeats would cause an election. So a thread that sends or receives
+/// heartbeats never runs the work inline (<see cref="ForbidInline"/>), and a socket loop gets a new thread if its
+/// current thread stays in inline work for too long (<see cref="SocketLoop.BeginInlineWork"/>).
 /// </remarks>
 internal sealed class SerialExecutor : IDisposable
 {
@@ -67,7 +67,7 @@ internal sealed class SerialExecutor : IDisposable
             return;
         }
 
-        using SocketLoop.InlineWorkScope loan = SocketLoop.BeginInlineWork();
+        using SocketLoop.InlineWorkScope inlineWork = SocketLoop.BeginInlineWork();
         Run(isInline: true);
     }
 

@@ -12,7 +12,8 @@ namespace Raft.Storage.LowLevel;
 /// </para>
 /// <para>
 /// Installing: the received file is verified before it replaces the node's own, so a damaged one changes nothing. It is
-/// then loaded, and Raft is told in the same step in which the applied index moves to its last entry.
+/// then loaded, and the installation is reported to Raft in the same step (one input under the consensus lock) that
+/// moves the applied index to the snapshot's last entry.
 /// </para>
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
@@ -26,7 +27,7 @@ public sealed class SnapshotManager
     private const int RetryMilliseconds = 5000;
     private const int RetryFactor = 4;
 
-    // How far the log may exceed its limit while a follower receives the latest snapshot.
+    // The log may grow to this multiple of its size limit while a follower receives the latest snapshot.
     private const int TransferAllowance = 4;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
@@ -47,7 +48,8 @@ public sealed class SnapshotManager
     private long _logSizeBefore;
     private long _capturedTime;
 
-    // Copies of the store's values. Its lock is held while it reads a chunk, and the apply loop must not wait for that.
+    // Cached from the SnapshotStore, whose lock is held while it reads a chunk from disk. The apply loop must not wait
+    // for that lock.
     private long _latestIndex;
     private long _latestSize;
 
@@ -139,7 +141,8 @@ public sealed class SnapshotManager
     /// <summary>Called within the step that completes a snapshot from the leader.</summary>
     internal void OnReceived(RaftSnapshot snapshot)
     {
-        // From here on no snapshot is taken: the state machine may abandon an entry halfway.
+        // Take no snapshot from here on: the state is about to be replaced, so the state machine may abort an entry and
+        // leave it half applied.
         _isInstalling = true;
         _format.OnReceived();
         _loop.Enqueue(() => BeginInstall(snapshot));
@@ -162,7 +165,7 @@ public sealed class SnapshotManager
             : ExceedsLimit(size);
     }
 
-    /// <summary>The rule for members that take their snapshots one after the other.</summary>
+    /// <summary>Whether a snapshot is due, for members that take their snapshots one after the other.</summary>
     private bool HasGrownBy(long interval, long size)
     {
         _logSizeBefore = Math.Min(_logSizeBefore, size);
@@ -175,8 +178,9 @@ public sealed class SnapshotManager
     }
 
     /// <summary>
-    /// The rule for members that decide alone. A follower that is receiving the latest snapshot would have to start
-    /// over with the next one, for ever if writes are faster than its link. So it gets time, as the disk allows.
+    /// Whether a snapshot is due, for members that take snapshots independently. A follower that is receiving the
+    /// latest snapshot would have to start over with a new one, and would never finish if writes are faster than its
+    /// link. So the new snapshot is postponed until the log reaches a hard limit.
     /// </summary>
     private bool ExceedsLimit(long size)
     {
@@ -196,16 +200,21 @@ public sealed class SnapshotManager
     }
 
     /// <summary>
-    /// Within a step: the entries up to an index that the reader needs; 0 if it has lost some already.
+    /// Within a step: how many entries up to an index the reader of <see cref="RetainAfter"/> still needs. Returns 0 if
+    /// some entries that it needs have already been compacted.
     /// </summary>
     private long RetainedCount(long through) =>
         RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index
             ? Math.Max(0, through - after) : 0;
 
-    /// <summary>A failed snapshot is repeated early if the state has shrunk, because it may fit now.</summary>
+    /// <summary>
+    /// Whether a snapshot may be attempted now. After a failure there is a pause, which ends early if the state has
+    /// shrunk, because the snapshot may now fit on the disk.
+    /// </summary>
     private bool MayRetry() => ConsecutiveFailures == 0 || _time.Milliseconds() > Volatile.Read(ref _retryAt)
         || _format.MaxSnapshotBytes < _sizeAtFailure / 16 * 15;
 
+    /// <summary>Why no snapshot can be taken now, or null.</summary>
     private string? Obstacle() => _isInstalling || (_replica.Files is { IsMember: true } && !_replica.IsStarted)
         ? Loading
         : _format.Obstacle ?? (_loop.AppliedIndex == 0 ? "nothing has been applied yet" : null);
@@ -224,7 +233,7 @@ public sealed class SnapshotManager
         return done.Task;
     }
 
-    /// <summary>On the apply loop: fixes the entries that the snapshot holds.</summary>
+    /// <summary>On the apply loop: captures the state at the last applied entry, and starts writing it.</summary>
     private void Capture(bool keepsTail, Completion<string?> done)
     {
         EntryId last = _loop.LastApplied;
@@ -276,7 +285,7 @@ public sealed class SnapshotManager
         }
         catch (OperationCanceledException) when (_loop.HasStopped)
         {
-            // The node stops.
+            // The node is stopping.
         }
         catch (Exception exception)
         {
@@ -376,7 +385,7 @@ public sealed class SnapshotManager
         }
         catch (OperationCanceledException)
         {
-            // The node stops.
+            // The node is stopping.
         }
         catch (Exception exception)
         {
