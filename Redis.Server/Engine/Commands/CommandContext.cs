@@ -21,7 +21,7 @@ internal sealed class CommandContext
         }
     }
 
-    /// <summary>The selected database. Each entry and read selects its own first.</summary>
+    /// <summary>The selected database. It is set before each log entry and each read.</summary>
     public Keyspace Keyspace { get; private set; } = null!;
 
     public required CommandTable Table { get; init; }
@@ -30,13 +30,14 @@ internal sealed class CommandContext
     public DataOptions Options { get; set; } = new();
 
     /// <summary>
-    /// Whether the command was replicated from an upstream Redis, which may use forms that are reserved for a master.
+    /// Whether the command was replicated from an upstream Redis. Such a command may use syntax that Redis accepts only
+    /// from its master.
     /// </summary>
     public bool IsFromSource { get; set; }
 
     /// <summary>
-    /// The <see cref="GroupVersion"/>: the feature level of all members. A new group starts at the oldest, and a log
-    /// entry raises it.
+    /// The <see cref="GroupVersion"/>: the feature level of all members. A new group starts at the oldest version, and
+    /// a log entry raises the version.
     /// </summary>
     public int Version { get; set; } = GroupVersion.Newest;
 
@@ -46,7 +47,7 @@ internal sealed class CommandContext
     /// </summary>
     public bool UsesRedis88Replies => Version >= GroupVersion.Redis88 && !Reply.UsesRedis70Format;
 
-    /// <summary>State that other parts and modules attach to this context.</summary>
+    /// <summary>The components that other subsystems and modules attach to this context, one per type.</summary>
     public AttachedParts<CommandContext> Parts => field ??= new AttachedParts<CommandContext>(this);
 
     /// <summary>The replicated users.</summary>
@@ -61,11 +62,13 @@ internal sealed class CommandContext
     /// <summary>Called while an entry that raises <see cref="Version"/> is applied.</summary>
     public Action? VersionRaised { get; set; }
 
-    /// <summary>What snapshots contain besides the keys. Must be complete before the first entry.</summary>
+    /// <summary>
+    /// What snapshots contain besides the keys. All parts must be registered before the first entry is applied.
+    /// </summary>
     public IList<ISnapshotPart> SnapshotParts { get; set; } = [];
 
     /// <summary>
-    /// Records what commands change, for Redis replicas and slot migration; null if neither needs it.
+    /// Records what commands change, for Redis replicas and slot migration; null while neither is active.
     /// </summary>
     public IEffects? Effects { get; set; }
 
@@ -81,8 +84,8 @@ internal sealed class CommandContext
     public bool ExpiresActively => Options.ExpiresActively && !IsReplica;
 
     /// <summary>
-    /// The cluster time at which a key expires or a blocked command times out, which needs an entry; long.MaxValue if
-    /// there is none.
+    /// The next cluster time at which a key expires or a blocked command times out; long.MaxValue if there is none.
+    /// Both events change the state, so a log entry must be proposed at that time.
     /// </summary>
     public long NextDueTime =>
         Math.Min(Databases.Blocked.NextDueTime, ExpiresActively ? Databases.EarliestExpiry : long.MaxValue);
@@ -103,19 +106,22 @@ internal sealed class CommandContext
     public bool IsApplying { get; private set; }
 
     /// <summary>
-    /// The size of a quorum as of the last entry. At least this many nodes have synced what is applied.
+    /// The quorum size as of the last applied entry. At least this many nodes have every applied entry on disk.
     /// </summary>
     public int Majority { get; private set; } = 1;
 
     /// <summary>The writer for the reply of the running command.</summary>
     public RespWriter Reply { get; set; } = new() { UsesBlocks = true };
 
-    /// <summary>Called after a synchronous flush, so that invalidation messages precede its reply.</summary>
+    /// <summary>
+    /// Called after a synchronous FLUSHDB or FLUSHALL, so that client tracking sends its invalidation messages before
+    /// the command's reply.
+    /// </summary>
     public Action Flushed { get; set; } = static () => { };
 
     /// <summary>
-    /// Cluster time in milliseconds since the Unix epoch: the time of the entry that is applied, or, for a read, of the
-    /// last applied one.
+    /// Cluster time in milliseconds since the Unix epoch: the timestamp that the leader gave the entry being applied. A
+    /// read sees the timestamp of the last applied entry.
     /// </summary>
     public long Now => Databases.Now;
 
@@ -141,15 +147,21 @@ internal sealed class CommandContext
     /// </summary>
     public bool NeedsWriteBack { get; set; }
 
-    /// <summary>Whether the running read may be proposed as an entry: on the leader, in its first run.</summary>
+    /// <summary>
+    /// Whether the running read may be proposed as a log entry. True only on the leader, and not when the read is being
+    /// repeated.
+    /// </summary>
     public bool MayWriteBack => Databases.LeaderClock > 0 && !SkipsWriteBack;
 
-    /// <summary>Set for reads at a follower, which wait for a tick but are never proposed as an entry.</summary>
+    /// <summary>
+    /// Set for reads on a follower. Such a read may wait for an entry that advances cluster time, but is never proposed
+    /// as an entry itself.
+    /// </summary>
     public bool SkipsWriteBack { get; set; }
 
     /// <summary>
-    /// Whether the read will be repeated: after an entry that it needs, or on the dedicated thread because its reply is
-    /// long.
+    /// Whether the running read will be discarded and repeated. Either a log entry must first expire a key or store the
+    /// read's result, or the reply is too long for a network thread and the dedicated apply thread must build it.
     /// </summary>
     public bool WillRunAgain =>
         Reply.IsDeferred || (Databases.LeaderClock > 0 && (Databases.SawExpiredKey || NeedsWriteBack));
@@ -164,7 +176,8 @@ internal sealed class CommandContext
     public ICaller? Caller { get; set; }
 
     /// <summary>
-    /// Records denials of <see cref="Caller"/> in the ACL log of the client's node; null on other nodes.
+    /// Records denials of <see cref="Caller"/> in the ACL log of the client's node; null if the client is connected to
+    /// another node.
     /// </summary>
     public IAclErrorObserver? DenialObserver { get; set; }
 
@@ -206,8 +219,10 @@ internal sealed class CommandContext
     public bool RepliesToScript { get; set; }
 
     /// <summary>
-    /// Random numbers that only affect the reply. Nodes skip replies that nobody reads, so unless a script reads this
-    /// one, the numbers come from a copy and later commands of the entry are unaffected.
+    /// Random numbers that only affect the reply. A node skips building a reply that none of its clients will read, so
+    /// nodes may draw different amounts of numbers. They therefore draw from a copy of <see cref="Random"/>, which
+    /// leaves later commands of the entry unaffected. Only a reply that every node builds in full, such as a reply to a
+    /// script, uses <see cref="Random"/> itself.
     /// </summary>
     public DeterministicRandom RandomForReply => RepliesToScript && !Once.MayTruncate(Reply) ? Random : Random.Copy();
 
@@ -220,10 +235,12 @@ internal sealed class CommandContext
     /// <summary>Whether clients and scripts may not run a command now, because the data are read-only.</summary>
     public bool Forbids(Command command) => WriteGuard is { } guard && guard.Forbids(command);
 
-    /// <summary>Notes a change of the group's members.</summary>
+    /// <summary>Updates <see cref="Majority"/> after a membership change.</summary>
     public void SetVoterCount(int voters) => Majority = voters / 2 + 1;
 
-    /// <summary>Starts an entry: its commands see this time and this seed.</summary>
+    /// <summary>
+    /// Starts applying an entry. Its commands see the given time, and random numbers seeded from its position.
+    /// </summary>
     public void BeginEntry(EntryPosition entry, long time)
     {
         Entry = entry;
@@ -249,7 +266,7 @@ internal sealed class CommandContext
         Effects?.EndEntry();
     }
 
-    /// <summary>Runs a data command, and records its effects if those are needed.</summary>
+    /// <summary>Runs a data command, and records its effects if <see cref="Effects"/> is set.</summary>
     public void Run(Command command, CommandArgs args)
     {
         if (Effects is { } effects && IsApplying)
@@ -272,7 +289,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// The list, hash, … at <paramref name="key"/> for reading, null when absent. False after a WRONGTYPE reply.
+    /// Looks up the collection at <paramref name="key"/> for reading; the value is null if the key is absent. If the
+    /// key has another type, replies WRONGTYPE and returns false.
     /// </summary>
     public bool TryRead<T>(ReadOnlySpan<byte> key, out T? value)
         where T : RedisObject
@@ -292,7 +310,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// The string at <paramref name="key"/> for reading, none when absent. False after a WRONGTYPE reply.
+    /// Looks up the string at <paramref name="key"/> for reading; the value is none if the key is absent. If the key
+    /// has another type, replies WRONGTYPE and returns false.
     /// </summary>
     public bool TryReadString(ReadOnlySpan<byte> key, out RedisValue value)
     {
@@ -301,8 +320,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// As <see cref="TryReadString"/>, for changing; <paramref name="entry"/> is for
-    /// <see cref="Keyspace.Store"/>.
+    /// Like <see cref="TryReadString"/>, for a write. Pass <paramref name="entry"/>, the key's position in the key
+    /// table, to <see cref="Keyspace.Store"/> to avoid a second lookup.
     /// </summary>
     public bool TryWriteString(ReadOnlySpan<byte> key, out RedisValue value, out int entry)
     {
@@ -310,7 +329,7 @@ internal sealed class CommandContext
         return value.IsString || IsAbsent(value);
     }
 
-    /// <summary>An argument that must be an integer. False after an error reply.</summary>
+    /// <summary>Parses an integer argument. Returns false after replying with an error.</summary>
     public bool TryInteger(ReadOnlySpan<byte> argument, out long value)
     {
         if (Numbers.TryParseInteger(argument, out value))
@@ -320,8 +339,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// An argument that must be an integer within bounds. False after an error reply, Redis's own or
-    /// <paramref name="error"/>.
+    /// Parses an integer argument within bounds. Returns false after replying with <paramref name="error"/>, or with
+    /// Redis's standard error if none is given.
     /// </summary>
     public bool TryInteger(ReadOnlySpan<byte> argument, long min, long max, out long value,
         ReadOnlySpan<byte> error = default)
@@ -332,7 +351,7 @@ internal sealed class CommandContext
         return false;
     }
 
-    /// <summary>An argument that must be a double (infinities allowed). False after an error reply.</summary>
+    /// <summary>Parses a double argument (infinities allowed). Returns false after replying with an error.</summary>
     public bool TryDouble(ReadOnlySpan<byte> argument, out double value)
     {
         if (Numbers.TryParseDouble(argument, out value))
@@ -341,6 +360,9 @@ internal sealed class CommandContext
         return false;
     }
 
+    /// <summary>
+    /// For a value that lacks the expected type: returns true if the key is absent, and otherwise replies WRONGTYPE.
+    /// </summary>
     private bool IsAbsent(in RedisValue found)
     {
         if (found.IsNone)

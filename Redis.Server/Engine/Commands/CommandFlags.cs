@@ -15,10 +15,10 @@ internal enum CommandFlags
     /// <summary>denyoom: refused when memory is over maxmemory.</summary>
     DenyOom = 1 << 2,
 
-    /// <summary>admin</summary>
+    /// <summary>admin: an administrative command.</summary>
     Admin = 1 << 3,
 
-    /// <summary>pubsub</summary>
+    /// <summary>pubsub: a publish/subscribe command.</summary>
     PubSub = 1 << 4,
 
     /// <summary>noscript: not allowed in scripts.</summary>
@@ -33,13 +33,13 @@ internal enum CommandFlags
     /// <summary>stale: allowed on a node without a leader.</summary>
     Stale = 1 << 8,
 
-    /// <summary>skip_monitor</summary>
+    /// <summary>skip_monitor: not shown by MONITOR.</summary>
     SkipMonitor = 1 << 9,
 
-    /// <summary>skip_slowlog</summary>
+    /// <summary>skip_slowlog: not recorded in SLOWLOG.</summary>
     SkipSlowlog = 1 << 10,
 
-    /// <summary>asking</summary>
+    /// <summary>asking: behaves as if the client had sent ASKING.</summary>
     Asking = 1 << 11,
 
     /// <summary>fast: constant or logarithmic time.</summary>
@@ -56,7 +56,7 @@ internal enum CommandFlags
     /// <summary>no_mandatory_keys: may be called without keys.</summary>
     NoMandatoryKeys = 1 << 15,
 
-    /// <summary>no_async_loading</summary>
+    /// <summary>no_async_loading: in Redis, refused while a replica loads data asynchronously.</summary>
     NoAsyncLoading = 1 << 16,
 
     /// <summary>no_multi: refused inside MULTI.</summary>

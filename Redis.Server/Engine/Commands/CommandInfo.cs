@@ -54,7 +54,7 @@ internal static class CommandInfo
             WriteKeySpec(command.Keys[i], CommandDocs.Instance.Note(command, i), reply);
         if (command.Subcommands.Count == 0)
         {
-            reply.SetHeader(0); // as Redis: an empty set, but an array of subcommands
+            reply.SetHeader(0); // Redis writes a set if there are no subcommands, and an array otherwise
             return;
         }
 

@@ -6,7 +6,7 @@ internal enum CommandTraits
 {
     None = 0,
 
-    /// <summary>See <see cref="Command.IsQuick"/>.</summary>
+    /// <summary>The command is cheap enough to run on a network thread (<see cref="Command.IsQuick"/>).</summary>
     Quick = 1 << 0,
 
     /// <summary>
@@ -57,6 +57,9 @@ internal enum CommandTraits
     /// <summary>The first argument is the SHA-1 of a script that may write.</summary>
     NamesScriptDigest = 1 << 14,
 
-    /// <summary>The reply differs from node to node, so it must not enter the replicated state.</summary>
+    /// <summary>
+    /// The reply differs from node to node, so a script must not see the local reply: it could store the reply, and the
+    /// replicas would diverge.
+    /// </summary>
     NodeLocalReply = 1 << 20,
 }

@@ -59,7 +59,8 @@ internal static class Errors
     public static ReadOnlySpan<byte> NanOrInfinity => "ERR increment would produce NaN or Infinity"u8;
 
     /// <summary>
-    /// The error for a feature that an older member may not support. All members reject it, so none diverges.
+    /// The error for a feature that an older member may not support. Until all members support the feature, all of them
+    /// reply with this error, so that their states do not diverge.
     /// </summary>
     public static string NotSupportedByAll(string command) =>
         $"ERR '{command}' can be used once all nodes of the cluster run a release that knows it: INFO raft shows their versions";

@@ -21,8 +21,8 @@ internal static class ExecConditions
     }
 
     /// <summary>
-    /// Evaluates the conditions. If one fails, writes the reply and returns false. The reply is null, or an error if a
-    /// compared value is not a string.
+    /// Evaluates the conditions. If one fails, writes the reply and returns false. The reply is a RESP null, or an
+    /// error if a compared value is not a string.
     /// </summary>
     public static bool AreMet(CommandContext context, CommandArgs args)
     {

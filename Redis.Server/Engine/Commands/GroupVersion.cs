@@ -22,13 +22,14 @@ internal static class GroupVersion
     public const int Redis88 = 3;
 
     /// <summary>
-    /// Results that were corrected against Redis 8.8 and Valkey 9.1: ACL rules about absent commands, options after
-    /// FIELDS, HRANDFIELD, the lag of groups, IDMP and its replication, cjson's arrays, BYPOLYGON, RDB 15.
+    /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,
+    /// options after FIELDS, HRANDFIELD, the lag of consumer groups, XADD IDMP and its replication, cjson's array
+    /// metatable, GEOSEARCH BYPOLYGON, and RDB version 15.
     /// </summary>
     public const int Redis88Details = 4;
 
     /// <summary>
-    /// Streams, and hash field TTLs stored beside the hash in snapshots (<see cref="HashFieldExpiries"/>).
+    /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="HashFieldExpiries"/>).
     /// </summary>
     public const int Streams = 2;
 
@@ -76,7 +77,9 @@ internal static class GroupVersion
     /// <summary>Hash field expiry is sent to Redis replicas.</summary>
     public const int FieldTimesOfReplicas = 3;
 
-    /// <summary>The remaining chunks of a value are rejected if its first part was deleted.</summary>
+    /// <summary>
+    /// When a large value migrates in chunks, the remaining chunks are rejected if the key was deleted meanwhile.
+    /// </summary>
     public const int WholeValues = 3;
 
     /// <summary>Scripts pass numbers to commands in the shortest round-trip format.</summary>
@@ -102,8 +105,8 @@ internal static class GroupVersion
     public const int ShardAgreement = 3;
 
     /// <summary>
-    /// One shard group orders the changes of users, functions and scripts, slot versions are counters, and restored or
-    /// joining groups are fenced.
+    /// One shard group decides the order of all changes to users, functions and scripts. The version of a slot's
+    /// ownership is a counter. A group that was restored from a backup or is joining is fenced.
     /// </summary>
     public const int OrderedMetadata = 4;
 
@@ -114,8 +117,9 @@ internal static class GroupVersion
     public const int Once = 3;
 
     /// <summary>
-    /// A token is bound to the whole request and to a script's caller, a script's reply is stored after any write, and
-    /// a shorter once-retention also applies to replies that are already stored.
+    /// Stricter RAFT.ONCE: the fingerprint of a request covers all its bytes and the user who runs a script. A script's
+    /// error reply is stored if the script called any write command. Lowering once-retention also affects the replies
+    /// that are already stored.
     /// </summary>
     public const int StrictTokens = 4;
 
@@ -154,13 +158,15 @@ internal static class GroupVersion
     /// </summary>
     public const int ProposalIds = 3;
 
-    /// <summary>After an election a blocked command is served only once its node has confirmed it.</summary>
+    /// <summary>
+    /// After an election a blocked command is served only once its node has confirmed that the client is still waiting.
+    /// </summary>
     public const int SuspendedWaits = 4;
 
     /// <summary>The entry of a transaction carries its watched keys (<see cref="ReplicatedWatches"/>).</summary>
     public const int ReplicatedWatches = 4;
 
-    /// <summary>Requests name their user, whose permissions are checked in log order.</summary>
+    /// <summary>Entries carry the user who sent the request, so that permissions are checked in log order.</summary>
     public const int OrderedRights = 4;
 
     /// <summary>Members exchange digests of their state (<see cref="DigestView"/>).</summary>
@@ -183,6 +189,7 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
         {
             extras.Add(Field,
                 System.Text.Encoding.ASCII.GetBytes(context.Version.ToString(CultureInfo.InvariantCulture)));
+            // Release 0.1.0 ignores the field above. This deliberately invalid field makes it reject the snapshot.
             extras.Add(System.Text.Encoding.ASCII.GetString(RdbFile.OrderField),
                 RdbFile.OldVersionRejectionMarker.ToArray());
         }

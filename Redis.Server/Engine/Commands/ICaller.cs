@@ -21,12 +21,14 @@ internal interface ICaller
     string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? witness);
 }
 
-/// <summary>The client-side view of a request's ACL errors, available only on the client's own node.</summary>
+/// <summary>
+/// Adapts a request's ACL errors to the client that sent it. Available only on the client's own node.
+/// </summary>
 internal interface IAclErrorObserver
 {
     /// <summary>
-    /// Restores the rule as the client typed it in an error that quotes an ACL rule. The log has only the password's
-    /// hash.
+    /// If an error quotes an ACL rule, replaces the quote with the rule as the client typed it. The two can differ,
+    /// because passwords are hashed before a rule enters the log.
     /// </summary>
     string AsTyped(string error) => error;
 }

@@ -12,6 +12,10 @@ internal interface ICommonItems
     /// <summary>A backup has replaced all items.</summary>
     void OnBackupRestored();
 
-    /// <summary>Whether a command that finds its work done repeats one that was sent to another group.</summary>
+    /// <summary>
+    /// Whether another shard group has already propagated a change of this item to this group. Cluster clients send the
+    /// same FUNCTION command to every group, and the later copies must succeed instead of failing with "already exists"
+    /// or "not found". Each result of true uses up one of the allowed repeats.
+    /// </summary>
     bool IsDoneAlready(CommonKind kind, string name);
 }

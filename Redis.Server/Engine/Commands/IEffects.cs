@@ -1,13 +1,15 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Records the changes of commands, so that another server can repeat them. Commands report here what cannot be derived
-/// from their arguments and the changed keys.
+/// Records what commands change, so that a Redis replica or another shard group can replay the changes. A command calls
+/// the On… methods for changes that cannot be derived from its arguments and the resulting values.
 /// </summary>
 internal interface IEffects
 {
+    /// <summary>Called before a log entry is applied.</summary>
     void BeginEntry();
 
+    /// <summary>Called after a log entry has been applied.</summary>
     void EndEntry();
 
     /// <summary>Runs a command, and records what it changed.</summary>
@@ -16,14 +18,16 @@ internal interface IEffects
     /// <summary>SPOP has removed this member.</summary>
     void OnMemberPopped(PackedElement member);
 
-    /// <summary>An entry was delivered to a consumer, for the first time or again.</summary>
+    /// <summary>A stream entry was delivered to a consumer, for the first time or again.</summary>
     void OnDelivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id);
 
-    /// <summary>A consumer has released a pending entry.</summary>
+    /// <summary>A consumer has released a pending stream entry (XNACK).</summary>
     void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveries);
 
-    /// <summary>A stream entry was deleted that may not have been the oldest.</summary>
+    /// <summary>
+    /// A stream entry was deleted. It may not have been the oldest, so a trim cannot reproduce the deletion.
+    /// </summary>
     void OnStreamEntryDeleted(StreamId id);
 
     /// <summary>A deleted stream entry was removed from the pending list.</summary>

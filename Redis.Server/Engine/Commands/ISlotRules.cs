@@ -1,23 +1,29 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A guard at apply time: decides, at a request's place in the log, whether this group serves its keys.
+/// Decides whether this shard group serves the hash slots of a request's keys. The check runs when the request is
+/// applied, because a slot may have moved to another group since the request was received.
 /// </summary>
 internal interface ISlotRules
 {
     /// <summary>The error reply with which the last request was refused; empty if it was admitted.</summary>
     byte[] LastRefusal { get; }
 
-    /// <summary>Called before each entry or read.</summary>
+    /// <summary>Clears what was recorded about the previous request. Called before each log entry or read.</summary>
     void Forget();
 
-    /// <summary>A stored RAFT.ONCE reply repeats a change that other groups may still lack.</summary>
+    /// <summary>
+    /// Called when a retried RAFT.ONCE request that changed users, functions or scripts gets its stored reply. The
+    /// change may not have reached the other shard groups yet, so the retry counts as such a change too.
+    /// </summary>
     void OnMetadataChangeRepeated();
 
-    /// <summary>Whether a command may run. If not, the guard has written the reply.</summary>
+    /// <summary>
+    /// Returns true if this group may run the command. Otherwise writes an error reply, such as MOVED.
+    /// </summary>
     bool Admits(Command command, CommandArgs args);
 
-    /// <summary>The same for the commands of a transaction, as RESP frames.</summary>
+    /// <summary>Like <see cref="Admits"/>, for all commands of a transaction, given as RESP frames.</summary>
     bool AdmitsAll(ReadOnlySpan<byte> frames);
 
     /// <summary>The error for a blocked command whose keys this group no longer serves, or null.</summary>

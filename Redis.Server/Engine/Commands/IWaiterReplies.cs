@@ -1,15 +1,15 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Delivers the deferred replies of blocked commands. Called on the apply thread of every node, even if the client is
-/// connected to another node.
+/// Delivers the deferred replies of blocked commands ("waiters"), such as BLPOP. Called on the apply thread of every
+/// node, even if the client is connected to another node.
 /// </summary>
 internal interface IWaiterReplies
 {
     /// <summary>
     /// Returns an empty writer, in the client's RESP version, for the reply to the command that blocked at entry
-    /// <paramref name="waiter"/>. It is muted if the client is not on this node, and is never the writer of the entry
-    /// being applied.
+    /// <paramref name="waiter"/>. The writer discards its output if the client is not on this node. It is separate from
+    /// the writer for the reply to the entry being applied.
     /// </summary>
     RespWriter Begin(EntryPosition waiter);
 
@@ -19,8 +19,8 @@ internal interface IWaiterReplies
     }
 
     /// <summary>
-    /// The waiter was removed without a reply because its node was presumed dead. If that is this node, it can propose
-    /// the command again.
+    /// The waiter was removed without a reply because its client's node was presumed dead. If the client is in fact
+    /// connected to this node, this node can propose the command again.
     /// </summary>
     void OnInterrupted(BlockedClient waiter)
     {
@@ -34,7 +34,9 @@ internal interface IWaiterReplies
     {
     }
 
-    /// <summary>The waiters are suspended until their nodes confirm them.</summary>
+    /// <summary>
+    /// A new leader was elected. No waiter is served until its node has confirmed that the client is still waiting.
+    /// </summary>
     void OnSuspended()
     {
     }

@@ -1,6 +1,8 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Refuses clients' writes while the data come from elsewhere: a followed Redis, or a backup.</summary>
+/// <summary>
+/// Rejects clients' writes while the data are replicated from an upstream Redis or restored from a backup.
+/// </summary>
 internal interface IWriteGuard
 {
     bool IsReadOnly { get; }

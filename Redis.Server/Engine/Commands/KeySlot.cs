@@ -13,14 +13,15 @@ internal static class KeySlot
 
     private static readonly ushort[] Table = BuildTable();
 
+    /// <summary>Returns the hash slot of a key.</summary>
     public static int Of(ReadOnlySpan<byte> key)
     {
         int open = key.IndexOf((byte)'{');
         if (open >= 0)
         {
-            ReadOnlySpan<byte> behind = key[(open + 1)..];
-            int close = behind.IndexOf((byte)'}');
-            key = close > 0 ? behind[..close] : key;
+            ReadOnlySpan<byte> afterBrace = key[(open + 1)..];
+            int close = afterBrace.IndexOf((byte)'}');
+            key = close > 0 ? afterBrace[..close] : key;
         }
 
         ushort crc = 0;

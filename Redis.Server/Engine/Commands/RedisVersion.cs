@@ -2,7 +2,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The Redis version that this server reports. Clients use it to select features. Scripts may store values derived from
-/// it, so it must be the same on all members.
+/// the version, so the version must be the same on all members.
 /// </summary>
 internal static class RedisVersion
 {

@@ -26,15 +26,16 @@ internal enum WatchVerdict
 /// <summary>Decides, identically on every node, whether a transaction that depends on WATCH runs.</summary>
 /// <remarks>
 /// <para>
-/// Only the client's node tracks the watched keys, and only up to its applied index. Other entries can be ordered
-/// between that index and the transaction's entry. Their effects cannot be predicted, because a script or a served
-/// BLMOVE writes keys that its entry does not name.
+/// Only the client's node tracks the watched keys, and it knows of changes only up to its applied index. Other entries
+/// can be committed between that index and the transaction's entry. The node cannot predict which keys they change,
+/// because a script or a woken BLMOVE can write keys that do not appear in the entry.
 /// </para>
 /// <para>
-/// The entry therefore carries the keys and that index. If it directly follows the index, nothing can have changed and
-/// the transaction runs. Otherwise the entry only makes all nodes start watching the keys. The client's node has
-/// tracked them up to this entry: if it saw a change, EXEC replies null. If not, it proposes the transaction again,
-/// which runs if and only if the replicated watch is still intact.
+/// The transaction's entry therefore carries the watched keys and the node's applied index. If the entry directly
+/// follows that index, no key can have changed and the transaction runs. Otherwise the transaction does not run yet,
+/// and all nodes start watching the keys (a "replicated watch"). Once the client's node has applied the entry, it knows
+/// whether a key changed before the entry. If so, EXEC replies null. If not, the node proposes the transaction again,
+/// and this attempt runs if no key has changed since the replicated watch began.
 /// </para>
 /// </remarks>
 internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
@@ -51,7 +52,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     private readonly HashSet<long> _changed = [];
     private long _nextDeadline = long.MaxValue;
 
-    /// <summary>Number of intact watches.</summary>
+    /// <summary>The number of replicated watches whose keys have not changed.</summary>
     public int Count => _watches.Count;
 
     /// <summary>Decides whether the transaction in the current entry runs.</summary>
@@ -71,7 +72,9 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         return WatchVerdict.Undecided;
     }
 
-    /// <summary>Drops the watches that the entry has broken, and those that have expired.</summary>
+    /// <summary>
+    /// Drops the watches whose keys the current entry has changed, and the watches that have expired.
+    /// </summary>
     public void EndEntry()
     {
         if (_watches.Count == 0)
@@ -124,7 +127,8 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
 
     private void Add(long index, long deadline, ReadOnlySpan<byte> keys)
     {
-        // A command that bypasses the log changes one node only, and must not change that node's verdict.
+        // Count only changes made by log entries. A command that bypasses the log runs on one node only, and would make
+        // that node's verdict differ from the others'.
         WatchSet watches = new(onChange: () => _ = context.IsApplying && _changed.Add(index));
         watches.AddEncodedKeys(keys, context.Databases);
         _watches[index] = (deadline, watches);

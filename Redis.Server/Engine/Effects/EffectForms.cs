@@ -5,7 +5,10 @@ namespace Redis.Server.Engine;
 /// <summary>The form in which <see cref="EffectRecorder"/> replicates a command.</summary>
 internal enum EffectForm
 {
-    /// <summary>Nothing: the command changes no data, or reports its effects through <see cref="IEffects"/>.</summary>
+    /// <summary>
+    /// Not replicated by the recorder: the command changes no data, or reports its own effects through
+    /// <see cref="IEffects"/>.
+    /// </summary>
     None,
 
     /// <summary>Verbatim, if it changed a key.</summary>
@@ -71,7 +74,9 @@ internal enum EffectForm
     /// <summary>XGROUP with the group's resulting id.</summary>
     Group,
 
-    /// <summary>The stream's resulting idempotency limits, and the id that XIDMPRECORD names.</summary>
+    /// <summary>
+    /// The stream's resulting deduplication limits (XCFGSET), and for XIDMPRECORD also the recorded idempotency id.
+    /// </summary>
     Producers,
 }
 
@@ -148,7 +153,8 @@ internal static class EffectForms
         ["function|restore"] = EffectForm.AlwaysVerbatim,
     }.ToFrozenDictionary();
 
-    // The feed must be identical on all nodes, so these forms apply only once every member knows them.
+    // These override Forms from GroupVersion.StoredTies on. The replication stream must be identical on all nodes, so
+    // they apply only once every member knows them.
     private static readonly FrozenDictionary<string, EffectForm> LaterForms = new Dictionary<string, EffectForm>
     {
         ["sort"] = EffectForm.Stored,
@@ -165,7 +171,10 @@ internal static class EffectForms
         : command.IsWrite ? EffectForm.Verbatim
         : EffectForm.None;
 
-    /// <summary>Whether a command is listed, as every write that Redis 7.0 lacks must be.</summary>
+    /// <summary>
+    /// Whether a command has an explicit form. Every write command that Redis 7.0 lacks needs one, because a 7.0
+    /// replica could not run the command verbatim.
+    /// </summary>
     public static bool Has(Command command) => Forms.ContainsKey(command.FullName);
 
     /// <summary>The non-blocking counterpart of a blocking command.</summary>

@@ -3,8 +3,9 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Records the effects of an entry as commands that have the same result on any Redis 7.0 or later. Scripts,
-/// randomness, blocking and relative times are resolved. The output is identical on every node. Apply thread only.
+/// Records the effects of a log entry as commands that have the same result on any Redis 7.0 or later. The recorded
+/// commands contain no scripts of clients, random choices, blocking or relative times, only their outcomes. The output
+/// is identical on every node. Apply thread only.
 /// </summary>
 internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
@@ -40,7 +41,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void EndEntry() => _stream.EndEntry();
 
-    /// <summary>Ends the entry in database 0, where the next one starts.</summary>
+    /// <summary>
+    /// Records SELECT 0 if necessary, because the commands of every log entry assume database 0 at first.
+    /// </summary>
     public void Finish() => Select(0);
 
     /// <summary>Discards the recorded commands.</summary>
@@ -85,7 +88,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// Redis 7.0 has no XNACK, so there the consumer keeps the entry with delivery time 0, and anyone can claim it.
+    /// Records XNACK. Redis 7.0 lacks that command, so XCLAIM first resets the delivery time to 0, which lets any
+    /// consumer claim the stream entry. A script then runs XNACK on the replicas that support it.
     /// </summary>
     public void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveries)
@@ -319,8 +323,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// Records the fields of a FIELDS block. Before group version 3, a new expiry is replicated only if it deleted the
-    /// field.
+    /// Records the fields of a FIELDS block. Before <see cref="GroupVersion.FieldTimesOfReplicas"/>, expiry times are
+    /// not replicated; only an expiry in the past is, as HDEL.
     /// </summary>
     private void RecordFields(CommandArgs args, bool hasValues)
     {
@@ -422,17 +426,20 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
         With(stream.LastId);
         With(args, id + 1, args.Count);
-        if (stream.Producers?.All is { Count: > 0 } sent && sent.IdAt(sent.Last) == stream.LastId
+        if (stream.Producers?.All is { Count: > 0 } records && records.IdAt(records.Last) == stream.LastId
             && BeginProducers(args[1], ids: 1))
         {
-            StreamProducers.IdempotencyRecord last = sent.ValueAt(sent.Last);
+            StreamProducers.IdempotencyRecord last = records.ValueAt(records.Last);
             StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
         }
 
         RecordRemoved(args[1]);
     }
 
-    /// <summary>Returns false if the group version does not replicate producers.</summary>
+    /// <summary>
+    /// Starts a command that replicates a stream's deduplication state (XADD IDMP); the caller adds
+    /// <paramref name="ids"/> idempotency ids. Returns false, and records nothing, if the group version is too old.
+    /// </summary>
     private bool BeginProducers(ReadOnlySpan<byte> key, int ids)
     {
         if (_context.Version < GroupVersion.Redis88Details)
@@ -444,7 +451,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         return true;
     }
 
-    /// <summary>XGROUP CREATE and SETID, with the id that $ stood for.</summary>
+    /// <summary>Records XGROUP CREATE or SETID, with "$" replaced by the actual stream id.</summary>
     private void RecordGroup(CommandArgs args)
     {
         StreamGroup group = Find<StreamValue>(args[2])!.FindGroup(args[3])!;

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Publishes what each entry changed, as deterministic commands that another server can replay. Effects are recorded
-/// only while there is a subscriber, so they cost nothing otherwise. Apply thread only.
+/// Reports to its subscribers what each log entry changed, as deterministic commands that another server can replay.
+/// Effects are recorded only while there is a subscriber, so they cost nothing otherwise. Apply thread only.
 /// </summary>
 internal sealed class EffectStream(CommandContext context)
 {
@@ -53,10 +53,11 @@ internal sealed class EffectStream(CommandContext context)
     }
 }
 
+/// <summary>Attaches the effect stream to a <see cref="CommandContext"/>.</summary>
 internal static class EffectParts
 {
     extension(CommandContext context)
     {
-        public EffectStream EffectStream => context.Parts.Get(static own => new EffectStream(own));
+        public EffectStream EffectStream => context.Parts.Get(static owner => new EffectStream(owner));
     }
 }

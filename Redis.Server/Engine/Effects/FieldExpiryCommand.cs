@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Replicates hash field expiries to any Redis. HPEXPIREAT is wrapped in a script, because Redis before 7.4 and Valkey
-/// before 9 ignore an unknown command there, but log an error if their master sends it directly.
+/// Replicates hash field expiries to any Redis version. Redis before 7.4 and Valkey before 9 lack HPEXPIREAT, and log
+/// an error if their master sends it. The command is therefore wrapped in a script, whose redis.pcall ignores the
+/// error.
 /// </summary>
 internal static class FieldExpiryCommand
 {

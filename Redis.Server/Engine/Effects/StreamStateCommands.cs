@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Sends a replica the state of a stream that Redis 7.0 lacks: the ids of producers (XADD IDMP, XCFGSET) and released
-/// entries (XNACK). Each command is a script, in which older servers ignore what they do not know.
+/// Builds the commands that replicate stream state which Redis 7.0 lacks: the idempotency ids of producers (XADD IDMP,
+/// XCFGSET) and released entries (XNACK). Each command is wrapped in a script, so that an older replica ignores the
+/// unknown command instead of logging an error.
 /// </summary>
 internal static class StreamStateCommands
 {
@@ -13,13 +14,15 @@ internal static class StreamStateCommands
         "redis.pcall('XCFGSET',KEYS[1],'IDMP-DURATION',ARGV[1],'IDMP-MAXSIZE',ARGV[2]) "u8
         + "for i=3,#ARGV,3 do redis.pcall('XIDMPRECORD',KEYS[1],ARGV[i],ARGV[i+1],ARGV[i+2]) end"u8;
 
-    // On older servers a consumer with an empty name owns released entries. It is deleted where XNACK succeeds.
+    // The RDB format of Redis 7.0 needs an owner for each pending entry, so released entries are sent with a
+    // placeholder consumer whose name is empty. If XNACK succeeds and ARGV[2] is 1, the script deletes the placeholder.
     private static ReadOnlySpan<byte> ReleasedScript =>
         "local n=redis.pcall('XNACK',KEYS[1],ARGV[1],'FAIL','IDS',#ARGV-2,unpack(ARGV,3)) "u8
         + "if type(n)=='number' and ARGV[2]=='1' then redis.pcall('XGROUP','DELCONSUMER',KEYS[1],ARGV[1],'') end"u8;
 
     /// <summary>
-    /// Begins one command with the stream's limits, which <paramref name="ids"/> calls of Add complete.
+    /// Starts a command that sets the stream's deduplication limits. The caller completes it with
+    /// <paramref name="ids"/> calls of <see cref="Add"/>.
     /// </summary>
     public static void BeginProducers(RespWriter commands, ReadOnlySpan<byte> key, StreamProducers producers, int ids)
     {
@@ -36,11 +39,11 @@ internal static class StreamStateCommands
         commands.StreamId(entry);
     }
 
-    /// <summary>One command that releases pending entries.</summary>
+    /// <summary>Writes one command that releases pending stream entries.</summary>
     /// <param name="commands">The output.</param>
     /// <param name="key">The stream.</param>
-    /// <param name="group">Its group.</param>
-    /// <param name="ids">The entries.</param>
+    /// <param name="group">The consumer group.</param>
+    /// <param name="ids">The ids of the entries to release.</param>
     /// <param name="isLast">Whether the replica has no other entries to release.</param>
     public static void WriteReleased(
         RespWriter commands, ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<StreamId> ids, bool isLast)
@@ -52,7 +55,10 @@ internal static class StreamStateCommands
             commands.StreamId(id);
     }
 
-    /// <summary>All such state of a stream, for a replica that has loaded it from a snapshot.</summary>
+    /// <summary>
+    /// Writes the commands for all producers and released entries of a stream, for a replica that has just loaded the
+    /// stream from an RDB file.
+    /// </summary>
     public static void Write(RespWriter commands, ReadOnlySpan<byte> key, StreamValue stream)
     {
         if (stream.Producers is { } producers)

@@ -16,7 +16,9 @@ internal static class CallerPayload
         return built;
     }
 
-    /// <summary>Removes the user's text from the payload, and returns whether there was one.</summary>
+    /// <summary>
+    /// Strips the header and returns whether there was one. The user's name and rules are returned as text.
+    /// </summary>
     public static bool Take(scoped ref ReadOnlySpan<byte> payload, out ReadOnlySpan<byte> user)
     {
         user = default;

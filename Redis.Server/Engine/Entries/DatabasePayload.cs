@@ -5,9 +5,10 @@ namespace Redis.Server.Engine;
 /// bytes, little-endian.
 /// </summary>
 /// <remarks>
-/// Release 0.1.0 reads this as a SELECT with too many arguments, which is a no-op. The group version at the entry's log
-/// position therefore decides whether it takes effect (<see cref="GroupVersion.Databases"/>), and the proposer
-/// need not know that version.
+/// The wrapper is RESP so that release 0.1.0, which has only database 0, reads it as a SELECT with too many arguments
+/// and changes nothing. Newer members also change nothing until the group has reached
+/// <see cref="GroupVersion.Databases"/>. All members thus agree, and the proposing node need not know the group
+/// version.
 /// </remarks>
 internal static class DatabasePayload
 {

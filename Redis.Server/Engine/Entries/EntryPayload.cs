@@ -33,8 +33,8 @@ internal static class EntryPayload
     public const byte ScriptAnswer = 19;
 
     /// <summary>
-    /// Raises the group version (<see cref="GroupVersion"/>, one byte). Release 0.1.0 stops at this entry, so it
-    /// cannot misapply later ones.
+    /// Raises the group version (<see cref="GroupVersion"/>, one byte). A node of release 0.1.0 does not know this kind
+    /// and stops, so it cannot misapply later entries.
     /// </summary>
     public const byte Version = 20;
 
@@ -67,7 +67,8 @@ internal static class EntryPayload
     public const byte SessionEnded = 27;
 
     /// <summary>
-    /// A blocking command that is proposed again after an interruption (<see cref="ResumedPayload"/>).
+    /// A blocking command that is proposed again after its node was wrongly presumed dead
+    /// (<see cref="ResumedPayload"/>).
     /// </summary>
     public const byte Resumed = 28;
 

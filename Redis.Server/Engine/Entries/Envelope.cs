@@ -9,7 +9,9 @@ internal readonly ref struct Envelope
     /// <summary>The header of a transaction that depends on WATCH (<see cref="WatchedPayload"/>); else empty.</summary>
     public readonly ReadOnlySpan<byte> Watched;
 
-    /// <summary>Whether <see cref="User"/> is known, and its permissions are checked in log order.</summary>
+    /// <summary>
+    /// Whether the entry carries <see cref="User"/>, whose permissions are then checked when the entry is applied.
+    /// </summary>
     public readonly bool HasUser;
 
     public readonly RequestUser User;
@@ -64,7 +66,8 @@ internal readonly ref struct Envelope
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
-        ResumedPayload.Take(ref payload, out _); // its deadline is in this group's time, and ASKING may not precede it
+        // The caller may add an ASKING header, which must not precede the header of a resumed command.
+        ResumedPayload.Take(ref payload, out _); // the deadline is in this group's cluster time
         return payload;
     }
 

@@ -3,14 +3,14 @@ using System.Buffers.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Wraps an idempotent request with its token and the RESP version of its reply, as the request <c>RAFT.ANSWER version
-/// token payload</c>. A single command carries its own token, so the token here is empty, and in RESP2 the wrapper is
-/// omitted.
+/// Wraps an idempotent request with its token and the RESP version of its reply, as the RESP request <c>RAFT.ANSWER
+/// version token payload</c>. The token field is used only for transactions. A single command already contains its
+/// token (RAFT.ONCE token …), so the field is empty, and for a RESP2 client such a command needs no wrapper at all.
 /// </summary>
 /// <remarks>
-/// Older releases read this as an unknown command, which is a no-op. The group version at the entry's log position
-/// therefore decides whether it takes effect (<see cref="GroupVersion.Once"/>), and the proposer need not know that
-/// version.
+/// The wrapper is RESP so that older releases read it as an unknown command and change nothing. Newer members also
+/// change nothing until the group has reached <see cref="GroupVersion.Once"/>. All members thus agree, and the
+/// proposing node need not know the group version.
 /// </remarks>
 internal static class OncePayload
 {

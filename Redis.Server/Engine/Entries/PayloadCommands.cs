@@ -75,7 +75,7 @@ internal sealed class PayloadCommands(CommandTable table)
         return false;
     }
 
-    /// <summary>Visits each command, without its token.</summary>
+    /// <summary>Visits each command, with any RAFT.ONCE prefix removed.</summary>
     public void ForEach(ReadOnlySpan<byte> payload, Action<Command, CommandArgs> visit)
     {
         payload = FramesIn(payload);

@@ -1,12 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Proposes a blocking command again, with its original deadline, after its node was wrongly presumed dead and its
-/// waiter removed. Layout: kind, deadline (8 bytes), inner payload. The header follows the proposal id and the user.
+/// The payload with which a node proposes a blocking command again. This is needed when the node was wrongly presumed
+/// dead, so that its blocked commands were removed. The command keeps its original deadline. Layout: kind, deadline (8
+/// bytes), inner payload. This header comes after the proposal id and user headers.
 /// </summary>
 /// <remarks>
-/// From <see cref="GroupVersion.StrictTokens"/> on, a command with a token has the fingerprint of the original request
-/// (8 bytes) after the deadline, because a waiter's arguments may have been rewritten (the <c>$</c> of XREAD).
+/// From <see cref="GroupVersion.StrictTokens"/> on, a command with an idempotency token also carries the fingerprint of
+/// the original request (8 bytes) after the deadline. The fingerprint cannot be recomputed, because the arguments may
+/// have been rewritten when the command blocked (XREAD replaces <c>$</c> with an id).
 /// </remarks>
 internal static class ResumedPayload
 {
@@ -27,10 +29,10 @@ internal static class ResumedPayload
         payload = DatabasePayload.Wrap(waiter.Database, payload);
         if (waiter.Once is { Fingerprint: var sum } && groupVersion >= GroupVersion.StrictTokens)
         {
-            byte[] withSum = new byte[HeaderSize + sizeof(long) + payload.Length];
-            new PayloadWriter(withSum).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline).Put((long)sum)
+            byte[] withFingerprint = new byte[HeaderSize + sizeof(long) + payload.Length];
+            new PayloadWriter(withFingerprint).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline).Put((long)sum)
                 .Put(payload.Span);
-            return withSum;
+            return withFingerprint;
         }
 
         byte[] resumed = new byte[HeaderSize + payload.Length];

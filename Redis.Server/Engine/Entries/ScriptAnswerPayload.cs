@@ -3,9 +3,10 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The leader's decision about a long-running script, or its reply to a node-local command called by a script. Layout:
-/// kind, the script's log index (8 bytes, little-endian), query number (4), verdict (1), reply (the rest). If the log
-/// has several answers to a query, the first wins.
+/// The leader's answer to a query of a running script: whether a long-running script may continue, or the reply to a
+/// node-local command such as INFO. Layout: kind, the script's log index (8 bytes, little-endian), the query's sequence
+/// number within the script (4), verdict (1), reply (the rest). If the log has several answers to a query, the first
+/// wins.
 /// </summary>
 internal static class ScriptAnswerPayload
 {

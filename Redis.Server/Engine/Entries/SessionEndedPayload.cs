@@ -1,9 +1,10 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Removes the blocked clients of a node that has left or restarted. Layout: kind, node id (4 bytes), and the node's
-/// current session, whose clients stay blocked, or 0 (8 bytes). Requires <see cref="GroupVersion.ProposalIds"/>. The
-/// entry also confirms that session's suspended waiters (<see cref="GroupVersion.SuspendedWaits"/>).
+/// Removes the blocked clients of a node that has left or restarted. Layout: kind, node id (4 bytes), session id (8
+/// bytes). A session identifies one run of the node's process. The clients of the given session stay blocked; 0 removes
+/// all of the node's clients. If an election has suspended the blocked commands of that session, the entry also resumes
+/// them (<see cref="GroupVersion.SuspendedWaits"/>). Requires <see cref="GroupVersion.ProposalIds"/>.
 /// </summary>
 internal static class SessionEndedPayload
 {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A step of replicating from an upstream Redis. The values are part of the disk and wire formats and must never
-/// change.
+/// A step of replicating from an upstream Redis (the "source"). The values are part of the disk and wire formats and
+/// must never change.
 /// </summary>
 internal enum SourceStep : byte
 {
@@ -35,7 +35,8 @@ internal enum SourceStep : byte
 
 /// <summary>
 /// The payload of a <see cref="SourceStep"/>. Layout: kind, step, source number and replication offset before the step
-/// (8 bytes each, little-endian), the step's data.
+/// (8 bytes each, little-endian), the step's data. The source number is the log index of the REPLICAOF entry that
+/// selected the source; steps proposed for an earlier source are ignored.
 /// </summary>
 internal static class SourcePayload
 {

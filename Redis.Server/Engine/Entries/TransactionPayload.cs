@@ -2,7 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The payload of EXEC. Layout: kind, number of commands (4 bytes, little-endian), their RESP arrays. From
-/// <see cref="GroupVersion.Redis88"/> on, a conditional EXEC precedes the commands and is not counted.
+/// <see cref="GroupVersion.Redis88"/> on, an EXEC with conditions (IFEQ, NX, …) is stored before the commands, and is
+/// not included in their number.
 /// </summary>
 internal static class TransactionPayload
 {

@@ -13,13 +13,13 @@ internal static class UnblockPayload
     public static byte[] Build(EntryPosition waiter, UnblockReason reason) => Build(waiter, reason, "");
 
     /// <summary>
-    /// Builds an entry that makes the waiter fail with <paramref name="error"/> when it would be served. An empty error
-    /// lifts the refusal.
+    /// Builds an entry that marks a blocked command to fail with <paramref name="error"/> when its key becomes ready.
+    /// The command stays blocked until then. An empty error removes the mark.
     /// </summary>
     public static byte[] BuildRefusal(EntryPosition waiter, string error) =>
         Build(waiter, UnblockReason.Refused, error);
 
-    /// <summary>The error of a refusal.</summary>
+    /// <summary>Returns the error text of a payload from <see cref="BuildRefusal"/>.</summary>
     public static ReadOnlySpan<byte> Error(ReadOnlySpan<byte> payload) => payload[Size..];
 
     private static byte[] Build(EntryPosition waiter, UnblockReason reason, string error)

@@ -2,7 +2,9 @@ namespace Redis.Server.Engine;
 
 /// <summary>The user who sent a request, and the ACL revision against which the receiving node checked it.</summary>
 /// <param name="revision">See <see cref="ReplicatedUsers.Revision"/>.</param>
-/// <param name="isShared">Whether the user was a replicated user at that revision.</param>
+/// <param name="isShared">
+/// Whether the user was stored in the replicated state at that revision, and not only in the node's configuration.
+/// </param>
 /// <param name="name">The user name.</param>
 internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlySpan<byte> name)
 {
@@ -13,8 +15,8 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
     public ReadOnlySpan<byte> Name { get; } = name;
 
     /// <summary>
-    /// When the connection was admitted without a password (<see cref="ReplicatedUsers.LocksOut"/>); 0 if not
-    /// applicable.
+    /// The time, by the leader's clock, at which the connection was accepted without a password; 0 if not applicable.
+    /// The request is rejected if a password was already required then (<see cref="ReplicatedUsers.LocksOut"/>).
     /// </summary>
     public long AdmittedAt { get; init; }
 }
@@ -31,7 +33,8 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 /// For the default user of a cluster whose users have never changed, the header is the kind alone.
 /// </para>
 /// <para>
-/// For a connection admitted without a password after the last entry that its node has applied, the header is: kind,
+/// A node that lags may accept a connection without a password although the log already requires one. If a connection
+/// was accepted without a password later than the last entry that its node has applied, the header is therefore: kind,
 /// revision, admission time (8 bytes each).
 /// </para>
 /// </remarks>

@@ -4,18 +4,18 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The entry point of the engine: applies log entries to the replicated state, and runs reads, which have the same
-/// format. The reply is left in <see cref="CommandContext.Reply"/>. Not thread-safe.
+/// payload format as entries. The reply is left in <see cref="CommandContext.Reply"/>. Not thread-safe.
 /// </summary>
 /// <param name="context">The state; see <see cref="EngineState"/>.</param>
 /// <param name="meter">Measures commands.</param>
-/// <param name="onDefect">Receives an exception that ended a command in the same way on every node.</param>
+/// <param name="onDefect">Receives the exception when a bug makes a command fail in the same way on every node.</param>
 internal sealed class CommandRunner(
     CommandContext context, ICommandMeter? meter = null, Action<Exception>? onDefect = null)
 {
     // Keys that expire together are removed over several entries, so that no entry takes long.
     private const int MaxExpiriesPerEntry = 64;
 
-    // Copying this much is slow, whatever the command does.
+    // A payload of this size never counts as quick, whatever its command, because just copying it is slow.
     private const int LongPayload = 1024 * 1024;
 
     private readonly Channels _channels = context.Channels;
@@ -45,13 +45,15 @@ internal sealed class CommandRunner(
     public bool IsUndecided { get; private set; }
 
     /// <summary>
-    /// Whether the prepared payload calls a function that may write, by the libraries as they are now.
+    /// Whether the prepared payload calls a function that may write, according to the currently loaded libraries.
     /// </summary>
     public bool IsWritingFunction => _command is ScriptCommand { IsReadStateDependent: true } call
         && !call.IsRead(context.Scripts, ArgsIn(_payload.Span));
 
-    /// <summary>Decodes the next payload to be run. Returns true if running it is quick.</summary>
-    /// <param name="payload">An entry or a read.</param>
+    /// <summary>
+    /// Decodes the next payload to be run. Returns true if it is cheap enough to run on a network thread.
+    /// </summary>
+    /// <param name="payload">The payload of a log entry or of a read.</param>
     /// <param name="command">Its command, if <paramref name="ranges"/> is given.</param>
     /// <param name="ranges">Its arguments, if they are known (<see cref="ParsedCommand"/>).</param>
     public bool Prepare(ReadOnlyMemory<byte> payload, Command? command = null, ReadOnlySpan<ArgRange> ranges = default)
@@ -74,7 +76,7 @@ internal sealed class CommandRunner(
         context.ScriptLimits = ScriptLimits.Default;
         context.Caller = null;
         context.IsAsking = false;
-        context.IsInTransaction = false; // a defect may have ended the last entry in the middle
+        context.IsInTransaction = false; // an exception may have aborted the last entry in a transaction
         context.RepliesToScript = false;
         context.Waiting.ResumedDeadline = 0;
         _answerVersion = 0;
@@ -142,8 +144,8 @@ internal sealed class CommandRunner(
 
         if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
         {
-            // A no-op, as for a member of an earlier release, which sees an unknown command (see Resolve). A sharded
-            // cluster has only database 0.
+            // The entry changes nothing, because a member of an earlier release cannot apply it either (see Resolve). A
+            // sharded cluster has only database 0.
             context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
             database = 0;
             return EntryPayload.TickBytes;
@@ -161,7 +163,7 @@ internal sealed class CommandRunner(
 
         if (envelope.ReplyVersion > 0 && context.Version < GroupVersion.Once)
         {
-            context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // a no-op, as above
+            context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // older members skip it too
             return EntryPayload.TickBytes;
         }
 
@@ -171,7 +173,8 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Applies the prepared entry. <paramref name="client"/> is given only on the node that owes the reply.
+    /// Applies the prepared entry. <paramref name="client"/> is given only on the node to which the client is
+    /// connected.
     /// </summary>
     public void Apply(EntryPosition entry, long time, EngineClient? client = null)
     {
@@ -181,8 +184,9 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Applies an entry of Raft's own, which only advances time. A leader's first entry also suspends the blocked
-    /// commands until their nodes confirm them.
+    /// Applies an entry without a request, such as a leader's no-op or a membership change, which only advances cluster
+    /// time. A leader's first entry also suspends the blocked commands until their nodes confirm that the clients are
+    /// still waiting.
     /// </summary>
     public void Observe(EntryPosition entry, long time, bool beginsTerm)
     {
@@ -197,14 +201,16 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Runs the prepared payload as a read. Returns false, and the reply must be discarded, if it has to run again: it
-    /// met a key that has expired by the leader's clock but not by cluster time, has a result that an entry must cache,
-    /// or has a reply too long for this thread.
+    /// Runs the prepared payload as a read. Returns false if the reply must be discarded and the read repeated. That
+    /// happens if the read found a key whose TTL has passed on the leader's clock but not yet in cluster time, if a log
+    /// entry must store its result, or if its reply is too long to build on this thread.
     /// </summary>
     /// <param name="at">The last applied entry.</param>
     /// <param name="clusterTime">That entry's time.</param>
     /// <param name="now">The leader's wall clock.</param>
-    /// <param name="isByClusterTime">Whether expiry is decided by cluster time alone, as in a second run.</param>
+    /// <param name="isByClusterTime">
+    /// Whether expiry is decided by cluster time alone, as it is when the read is repeated.
+    /// </param>
     /// <param name="client">The sender.</param>
     public bool Read(EntryPosition at, long clusterTime, long now, bool isByClusterTime, EngineClient? client)
     {
@@ -231,7 +237,7 @@ internal sealed class CommandRunner(
         context.Select(database);
         context.BeginRead(at, clusterTime);
         context.Caller = null;
-        context.Scripts.Monitor.IsDisabled = true; // its frame would be overwritten by other local commands
+        context.Scripts.Monitor.IsDisabled = true; // serving other clients would overwrite this request
         command.Handler!(context, args);
         context.Scripts.Monitor.IsDisabled = false;
         context.Databases.EndEntry();
@@ -309,7 +315,7 @@ internal sealed class CommandRunner(
                     context.Waiting.EndSessions(node, except, context.Slots is { } guard ? guard.RefusalOf : null);
                     break;
                 case EntryPayload.ScriptAnswer:
-                    break; // the script has consumed it already, when it was committed
+                    break; // the waiting script read this entry as soon as it was committed
                 case EntryPayload.Options:
                     DataOptions options = DataOptionsCodec.Decode(payload[1..]);
                     _once.OnOptionsChanging(options);
@@ -361,8 +367,8 @@ internal sealed class CommandRunner(
             return;
         }
 
-        // These checks come second: a request that has run gets its stored reply, whatever the state of the cluster is
-        // now.
+        // These checks follow the duplicate check, so that a request that has already run gets its stored reply even if
+        // the cluster has since become read-only or run out of memory.
         if (context.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
         {
             context.Reply.Error(Errors.ReadOnly);
@@ -393,19 +399,19 @@ internal sealed class CommandRunner(
         int version = Math.Max(2, _answerVersion);
         if (_command is not null)
         {
-            CommandArgs inside = ArgsIn(payload);
-            int slot = _command.OnlyKeyAt > 0 ? KeySlot.Of(inside[_command.OnlyKeyAt])
-                : _commands.FirstSlot(_command, inside) ?? -1;
-            RequestFingerprint sum = OnceCommand.FingerprintOf(context, _command, inside);
-            sum = _resumedSum is { } original ? new RequestFingerprint(original, original) : sum;
+            CommandArgs innerArgs = ArgsIn(payload);
+            int slot = _command.OnlyKeyAt > 0 ? KeySlot.Of(innerArgs[_command.OnlyKeyAt])
+                : _commands.FirstSlot(_command, innerArgs) ?? -1;
+            RequestFingerprint fingerprint = OnceCommand.FingerprintOf(context, _command, innerArgs);
+            fingerprint = _resumedSum is { } original ? new RequestFingerprint(original, original) : fingerprint;
             ReadOnlySpan<byte> token = _parser.Args(payload)[1];
-            return new OnceRequest(token, Prefetcher.HashOf(token, context.Entry), sum, slot, version);
+            return new OnceRequest(token, Prefetcher.HashOf(token, context.Entry), fingerprint, slot, version);
         }
 
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
-        bool asksForRights = _commands.Any(payload, static command => command.NeedsCallerRights);
+        bool needsCallerRights = _commands.Any(payload, static command => command.NeedsCallerRights);
         return new OnceRequest(_token.Span, SipHash.Hash(_token.Span),
-            OnceCommand.FingerprintOf(context, frames, asksForRights), _commands.FirstSlot(payload) ?? -1, version);
+            OnceCommand.FingerprintOf(context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? -1, version);
     }
 
     /// <summary>The arguments of a single command, without its token.</summary>
@@ -439,7 +445,8 @@ internal sealed class CommandRunner(
         _invalidations.TrackRead(_scriptReader!, command, args);
 
     /// <summary>
-    /// Reports an exception that has ended a command in the same way on every node, so that the cluster can continue.
+    /// Handles a bug that makes a command throw in the same way on every node: reports the exception and replaces the
+    /// reply with an error. The replicas are still identical, so the cluster can continue.
     /// </summary>
     private void ReplyDefect(Exception exception, int replyAt)
     {
@@ -452,7 +459,7 @@ internal sealed class CommandRunner(
     {
         if (context.Forbids(command))
         {
-            context.Reply.Error(Errors.ReadOnly); // the cluster became read-only after the gate had checked it
+            context.Reply.Error(Errors.ReadOnly); // the cluster became read-only after the request was accepted
             return;
         }
 
@@ -491,10 +498,10 @@ internal sealed class CommandRunner(
         {
             int length = Parse(frames);
             ReadOnlySpan<byte> frame = frames[..length];
-            if (client?.UnloggedRequestAt(position) is { } own)
+            if (client?.UnloggedRequestAt(position) is { } unlogged)
             {
-                Parse(own);
-                frame = own;
+                Parse(unlogged);
+                frame = unlogged;
             }
 
             CommandArgs args = _parser.Args(frame);
@@ -521,8 +528,8 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Looks a command up, or writes the error. A command that is newer than the group version is refused, so that it
-    /// is a no-op on all members, as on those that do not know it.
+    /// Looks a command up, or writes the error. A command that is newer than the group version is rejected: older
+    /// members do not know it and change nothing, so this member must change nothing either.
     /// </summary>
     private Command? Resolve(CommandArgs args)
     {
@@ -534,7 +541,9 @@ internal sealed class CommandRunner(
         return null;
     }
 
-    /// <summary>A local command in a transaction touches no data, so only the client's own node runs it.</summary>
+    /// <summary>
+    /// Runs one command of a transaction. A node-local command touches no data, so only the client's own node runs it.
+    /// </summary>
     private void RunQueued(Command? command, CommandArgs args, EngineClient? client)
     {
         if (command?.Handler is not null)
@@ -561,7 +570,7 @@ internal sealed class CommandRunner(
 
     private int Parse(ReadOnlySpan<byte> frame)
     {
-        // The gate lets only complete requests into the log.
+        // Requests are parsed on arrival, so only complete ones enter the log.
         return _parser.Parse(frame, out int length) == ParseStatus.Complete && _parser.Count > 0
             ? length
             : throw new InvalidDataException("An entry does not hold a complete command.");

@@ -8,7 +8,7 @@ internal abstract class EngineClient
     /// <summary>The selected database. Changed on the apply thread.</summary>
     public int Database { get; set; }
 
-    /// <summary>CLIENT NO-TOUCH.</summary>
+    /// <summary>CLIENT NO-TOUCH: the client's commands do not update the access times of keys.</summary>
     public bool LeavesAccessTimes { get; set; }
 
     /// <summary>CLIENT TRACKING; null while it is off.</summary>
@@ -44,6 +44,9 @@ internal interface ICommandMeter
     /// <summary>Records a finished command. The client is null if it is connected to another node.</summary>
     void Ran(Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
 
-    /// <summary>Shows a script before its calls, and returns the observer of those; null without monitors.</summary>
+    /// <summary>
+    /// Shows a script command to MONITOR clients, and returns the observer that shows them the script's calls; null if
+    /// no client is monitoring.
+    /// </summary>
     IScriptCallObserver? OnScriptStarting(Command command, CommandArgs args, EngineClient client);
 }

@@ -28,7 +28,8 @@ internal static class EngineState
         ];
         extend?.Invoke(context);
 
-        // Restoring users notifies the node's connections, which should find everything else restored.
+        // Restoring users notifies the node's connections, so users come last, when the rest of the state is already
+        // restored.
         context.SnapshotParts.Add(context.Users);
         return context;
     }

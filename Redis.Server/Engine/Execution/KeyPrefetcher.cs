@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Loads the table slots of several requests' keys and tokens into the processor's cache. Lookups mostly wait for
-/// memory, and this lets them wait in parallel.
+/// Loads the table slots of several requests' keys and tokens into the processor's cache. A lookup spends most of its
+/// time on cache misses, and prefetching overlaps the misses of several lookups.
 /// </summary>
 internal sealed class KeyPrefetcher(CommandContext context)
 {
@@ -15,14 +15,21 @@ internal sealed class KeyPrefetcher(CommandContext context)
     private int _keyCount;
     private int _tokenCount;
 
-    /// <summary>Whether prefetching saves more than a second pass over this many requests costs.</summary>
+    /// <summary>
+    /// Whether a batch of this many requests is large enough to repay the extra pass that prefetching needs.
+    /// </summary>
     public static bool PaysFor(int requests) => requests >= 4 && Prefetch.IsSupported;
 
-    /// <summary>The hash of an entry's token, which may be known already.</summary>
+    /// <summary>
+    /// Returns the hash of an entry's idempotency token, reusing the one from <see cref="Note"/> if possible.
+    /// </summary>
     public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry) =>
         _tokensOfEntries[entry.Index % Most] is var known && known.Entry == entry ? known.Hash : SipHash.Hash(token);
 
-    /// <summary>Adds a payload; at most <see cref="Prefetch.MaxKeys"/> before each <see cref="Fetch"/>.</summary>
+    /// <summary>
+    /// Queues a payload's key and token for prefetching. Call it at most <see cref="Prefetch.MaxKeys"/> times before
+    /// each <see cref="Fetch"/>.
+    /// </summary>
     public void Note(ReadOnlySpan<byte> payload, EntryPosition entry)
     {
         UserPayload.Take(ref payload, out _);

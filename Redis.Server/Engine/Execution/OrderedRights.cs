@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Checks permissions again at a request's place in the log, if the replicated users have changed since its node
-/// checked them on arrival. Without this, a node that has not applied an acknowledged revocation yet would let the user
-/// go on reading and writing. It uses replicated state only, so all nodes agree. Apply thread only.
+/// Checks a request's ACL permissions again when it is applied, if the replicated users have changed since the
+/// receiving node checked them. Without this, a node that has not applied an acknowledged revocation yet would let the
+/// user go on reading and writing. The check uses only replicated state, so all nodes agree. Apply thread only.
 /// </summary>
 internal sealed class OrderedRights(CommandContext context)
 {
@@ -15,7 +15,9 @@ internal sealed class OrderedRights(CommandContext context)
     /// <summary>Whether the next request has to pass <see cref="Allows"/>.</summary>
     public bool IsDue => _user is not null;
 
-    /// <summary>The next request needs no check, unless <see cref="Prepare"/> follows.</summary>
+    /// <summary>
+    /// Clears the previous request's user, so that nothing is checked unless <see cref="Prepare"/> is called.
+    /// </summary>
     public void Reset() => _user = null;
 
     /// <summary>Notes the user of the next request. Scripts and SORT run with that user's current rights.</summary>
@@ -35,10 +37,10 @@ internal sealed class OrderedRights(CommandContext context)
     }
 
     /// <summary>
-    /// Whether the request may run. If not, it has been answered; a transaction is refused as a whole.
+    /// Whether the request may run. If not, writes the error reply. A transaction is rejected as a whole.
     /// </summary>
     /// <param name="request">A command or a transaction.</param>
-    /// <param name="witness">The client, if it is connected to this node.</param>
+    /// <param name="witness">Records a denial in the ACL log; null if the client is connected to another node.</param>
     public bool Allows(ReadOnlySpan<byte> request, IDenialObserver? witness)
     {
         bool isTransaction = request[0] == EntryPayload.Transaction;

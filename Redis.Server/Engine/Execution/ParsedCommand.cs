@@ -4,7 +4,8 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The result of parsing a command on arrival, with which the client's own node runs it without parsing it again.
+/// The argument positions of a command, kept from when it was received, so that the client's own node need not parse
+/// the command again to run it.
 /// </summary>
 internal struct ParsedCommand
 {

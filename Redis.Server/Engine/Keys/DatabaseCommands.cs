@@ -146,9 +146,9 @@ internal static class DatabaseCommands
     }
 
     /// <summary>
-    /// Whether databases other than 0 are available, which needs an upgraded group that does not share its slots.
-    /// Otherwise replies with an error. A script gets the text of earlier releases, because it may store the text and
-    /// replicas must not diverge.
+    /// Whether databases other than 0 are available, which requires <see cref="GroupVersion.Databases"/> and no
+    /// sharding. Otherwise replies with an error. A script gets <paramref name="legacyError"/>, the text that older
+    /// members give, because the script may store the text and the replicas would diverge.
     /// </summary>
     private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
     {

@@ -1,7 +1,7 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Keys of any type: DEL, EXISTS, RENAME, COPY, … https://redis.io/docs/latest/commands/?group=generic
+/// Keys of any type: DEL, EXISTS, RENAME, FLUSHALL, … https://redis.io/docs/latest/commands/?group=generic
 /// </summary>
 internal static class KeyCommands
 {

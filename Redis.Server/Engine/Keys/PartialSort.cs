@@ -3,7 +3,7 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. Which
 /// of several equal elements land in the range depends on the exact steps, and a server that replicates from Redis must
-/// store the same ones.
+/// store the same elements as Redis.
 /// </summary>
 /// <remarks>
 /// The algorithm is from J. Bentley and M. McIlroy, "Engineering a Sort Function", Software: Practice and Experience 23

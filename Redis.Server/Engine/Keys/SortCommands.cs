@@ -22,7 +22,10 @@ internal static class SortCommands
 
     public static void SortReadOnly(CommandContext context, CommandArgs args) => Run(context, args, mayStore: false);
 
-    /// <summary>SORT … STORE key; the last STORE counts. The keys of BY and GET depend on the data.</summary>
+    /// <summary>
+    /// Finds the source key and the STORE key; the last STORE counts. The keys that BY and GET read depend on the data,
+    /// so they are not reported.
+    /// </summary>
     private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
         int store = 0;
@@ -43,8 +46,8 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Finds the STORE key as before <see cref="GroupVersion.ParsedKeys"/>, where that key could be misread as an
-    /// option.
+    /// Finds the STORE key the way that members do before <see cref="GroupVersion.ParsedKeys"/>. Unlike
+    /// <see cref="ParseKeys"/>, this misreads a destination key named like an option, such as "get".
     /// </summary>
     private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
     {
@@ -77,8 +80,8 @@ internal static class SortCommands
             return;
         }
 
-        // In Redis, SORT permanently converts a listpack sorted set to a skiplist. SORT_RO must not write, so it does
-        // not.
+        // In Redis, SORT permanently converts a listpack sorted set to a skiplist. SORT_RO must not write, so it skips
+        // the conversion.
         if (mayStore && source.Object is SortedSetValue { Packed: not null })
             ((SortedSetValue)context.Keyspace.FindForWrite(args[1]).Object!).ConvertToTable();
 
@@ -146,12 +149,12 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Sorts the items. Ties keep their order, or get Redis's order with BY and LIMIT. Returns false if a numeric sort
-    /// meets a value that is not a number.
+    /// Sorts the items. Equal items keep their order, except with ALPHA, BY and LIMIT together, where they are ordered
+    /// as by Redis's partial sort. Returns false if a numeric sort meets a value that is not a number.
     /// </summary>
     private static bool TrySort(CommandContext context, SortOptions options, SortItem[] items, Range wanted)
     {
-        bool isNumeric = true;
+        bool areAllNumbers = true;
         for (int i = 0; i < items.Length; i++)
         {
             ref SortItem item = ref items[i];
@@ -165,10 +168,10 @@ internal static class SortCommands
             }
 
             if (!options.IsAlphabetic && item.By != null)
-                isNumeric &= TryScore(context, item.By, out item.Score);
+                areAllNumbers &= TryScore(context, item.By, out item.Score);
         }
 
-        if (!isNumeric)
+        if (!areAllNumbers)
             return false;
         int direction = options.IsDescending ? -1 : 1;
         Comparison<SortItem> compare = options.IsAlphabetic ? CompareBytes : CompareScores;
@@ -176,16 +179,17 @@ internal static class SortCommands
         if (options is { IsAlphabetic: true, By: not null } && count < items.Length && count > 0
             && context.Version >= GroupVersion.StoredTies)
         {
-            new PartialSort<SortItem>(items, (a, b) => direction * compare(a, b), Settle).Run(start, start + count - 1);
+            new PartialSort<SortItem>(items, (a, b) => direction * compare(a, b), CompareStable)
+                .Run(start, start + count - 1);
         }
         else
         {
-            Array.Sort(items, Settle);
+            Array.Sort(items, CompareStable);
         }
 
         return true;
 
-        int Settle(SortItem a, SortItem b)
+        int CompareStable(SortItem a, SortItem b)
         {
             int order = direction * compare(a, b);
             return order != 0 ? order : a.Position - b.Position;

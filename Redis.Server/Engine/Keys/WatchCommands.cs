@@ -16,13 +16,16 @@ internal static class WatchCommands
 
     private static void Watch(CommandContext context, CommandArgs args)
     {
+        // There is no watch set if the caller is not a connection that could later send EXEC, DISCARD or UNWATCH.
         if (context.Watches is not { } watches)
         {
             context.Reply.Error("ERR WATCH needs a client that can end it"u8);
             return;
         }
 
-        // If a key has expired only by the leader's clock, the command is rerun once cluster time has caught up.
+        // Cluster time advances only with log entries, so it can lag behind the leader's clock. If a key's TTL has
+        // passed on the leader's clock but not in cluster time, Peek sets SawExpiredKey. Watch nothing in that case:
+        // the caller runs WATCH again after an entry has advanced cluster time.
         for (int i = 1; i < args.Count; i++)
             context.Keyspace.Peek(args[i]);
         if (context.Databases.SawExpiredKey)

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>RAFT.ANSWERS records: imports the stored RAFT.ONCE replies for slots that migrate to this group.</summary>
+/// <summary>
+/// Implements <c>RAFT.ANSWERS records</c>, which imports the stored RAFT.ONCE replies for slots that migrate to this
+/// group.
+/// </summary>
 internal static class ImportRepliesCommand
 {
     public static Command Row { get; } = new("raft.answers", 2,

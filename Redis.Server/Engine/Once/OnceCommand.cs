@@ -77,9 +77,10 @@ internal static class OnceCommand
         Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, asksForRights);
 
     /// <summary>
-    /// Extends the fingerprint of release 0.2.0 with the middle of a long request, and with the caller if the request
-    /// can read keys that it does not name. Other requests need no caller, because any user who may send them may also
-    /// read their reply. All unrestricted users count as one caller.
+    /// Extends the legacy fingerprint of release 0.2.0, which covers only both ends of a long request, to all its
+    /// bytes. If the request can read keys that are not among its arguments (a script or SORT), the calling user is
+    /// included too, so that another user cannot fetch the stored reply. For other requests, any user who may send them
+    /// may also read their reply. All unrestricted users count as one user.
     /// </summary>
     private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,
         bool asksForRights)

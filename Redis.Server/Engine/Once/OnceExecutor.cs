@@ -10,8 +10,8 @@ namespace Redis.Server.Engine;
 /// <para>
 /// The caller first checks <see cref="TryReplyToDuplicate"/>, and runs a new request between <see cref="Begin"/> and
 /// <see cref="End"/>. A token reused for a different request is an error. Transient errors such as MOVED or OOM are not
-/// stored if the request had no effect, so that a retry can succeed. A retry of a command that is still blocked
-/// replaces the earlier waiter.
+/// stored if the request had no effect, so that a retry can succeed. A retry of a command that is still blocked takes
+/// the place of the earlier attempt.
 /// </para>
 /// </remarks>
 internal sealed class OnceExecutor(CommandContext context)
@@ -42,8 +42,8 @@ internal sealed class OnceExecutor(CommandContext context)
     /// </summary>
     public Action<Exception, int>? ReplyDefect { get; set; }
 
-    // The buffer is bounded because a short request can produce gigabytes (SRANDMEMBER), and every node would run out
-    // of memory at the same entry.
+    // Captures the reply that will be stored. The buffer is bounded because a short request can produce gigabytes
+    // (SRANDMEMBER), and every node would run out of memory at the same entry.
     private RespWriter Answer => field ??= new RespWriter
     {
         MayGrowTo = length => !MayTruncate(Answer) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory,
@@ -54,8 +54,8 @@ internal sealed class OnceExecutor(CommandContext context)
     private StoredReplies Answers => context.Databases.StoredReplies;
 
     /// <summary>
-    /// Whether <paramref name="reply"/> may be truncated. Nodes truncate at different lengths, but always above the
-    /// storage limit, so they store the same result.
+    /// Whether <paramref name="reply"/> is the capture buffer and may be truncated. The limit depends on a node's
+    /// memory use, but always exceeds <see cref="MaxStoredReplyBytes"/>, so all nodes record such a reply as too long.
     /// </summary>
     public bool MayTruncate(RespWriter reply) => reply == Answer && context.Version >= GroupVersion.StrictTokens;
 
@@ -119,7 +119,7 @@ internal sealed class OnceExecutor(CommandContext context)
     }
 
     /// <summary>
-    /// Stores and sends the captured reply. If the command blocked, attaches the token to its waiter instead.
+    /// Stores and sends the captured reply. If the command blocked, attaches the token to the blocked command instead.
     /// </summary>
     public void End(in OnceRequest request)
     {

@@ -16,12 +16,12 @@ internal static class OutOfMemoryReply
     /// <summary>Returns the complete RESP error. Thread-safe.</summary>
     public static byte[] Of(Databases databases)
     {
-        long answers = databases.StoredReplies.MemoryBytes;
-        if (answers <= Math.Max(NegligibleBytes, databases.UsedMemory / 10))
+        long replyBytes = databases.StoredReplies.MemoryBytes;
+        if (replyBytes <= Math.Max(NegligibleBytes, databases.UsedMemory / 10))
             return Plain;
 
         string advice = string.Create(CultureInfo.InvariantCulture,
-            $" Stored answers of RAFT.ONCE take {answers} bytes: a shorter once-retention frees them.\r\n");
+            $" Stored answers of RAFT.ONCE take {replyBytes} bytes: a shorter once-retention frees them.\r\n");
         return [(byte)'-', .. Errors.OutOfMemory, .. Encoding.ASCII.GetBytes(advice)];
     }
 }

@@ -6,8 +6,8 @@ namespace Redis.Server.Engine;
 /// <remarks>
 /// <para>
 /// Records are appended to blocks, so a snapshot can reference them without copying. A block is freed when all its
-/// records have expired. Most tokens are new, and a Bloom filter rules them out; the others are searched in the blocks,
-/// newest first.
+/// records have expired. Most tokens are new, which a Bloom filter detects without a search. The remaining tokens are
+/// searched in the blocks, newest first.
 /// </para>
 /// <para>
 /// Record layout, in memory and in snapshots (little-endian): expiry time (8 bytes), request fingerprint (8), reply
@@ -25,7 +25,7 @@ internal sealed class StoredReplies
     private const int MinFilterTokens = 1024;
     private const int MaxFilterTokens = 1 << 30;
 
-    // The filter is rebuilt incrementally: SlotsAStep index slots for every TokensAStep new tokens.
+    // The filter is rebuilt incrementally: SlotsPerStep index slots for every TokensPerStep new tokens.
     private const int SlotsPerStep = 64;
     private const int TokensPerStep = 8;
 
@@ -128,8 +128,10 @@ internal sealed class StoredReplies
 
     /// <summary>Caps the expiry time of all records at <paramref name="time"/>, which must be in the future.</summary>
     /// <remarks>
-    /// A snapshot in progress may see the new times early. That is harmless for a node that loads it: the entries up to
-    /// the current one are older than <paramref name="time"/>, and replaying the current one sets the same times again.
+    /// The records are changed in place, so a snapshot that is still being written may contain the new times although
+    /// it was taken at an earlier entry. That is harmless. A node that loads the snapshot replays the entries in
+    /// between, whose timestamps all precede <paramref name="time"/>, so no reply expires early. Replaying the current
+    /// entry then sets the same times again.
     /// </remarks>
     public void ExpireBy(long time)
     {
@@ -146,7 +148,7 @@ internal sealed class StoredReplies
     /// <summary>Returns a point-in-time view of all records. Later appends do not affect it.</summary>
     public Queue<ReadOnlyMemory<byte>> Blocks() => new(_blocks.Select(static block => block.Records));
 
-    /// <summary>Adds the unexpired replies to the digest of a member's state.</summary>
+    /// <summary>Adds the unexpired replies to the digest with which members compare their states.</summary>
     public void AddTo(ref Digest digest, long now)
     {
         Dictionary<ulong, Digest> latest = [];
@@ -160,17 +162,17 @@ internal sealed class StoredReplies
                 if (answer.ExpiresAt <= now)
                     continue;
 
-                Digest one = default;
-                one.Add(answer.ExpiresAt);
-                one.Add((long)answer.Fingerprint);
-                one.Add(answer.Token);
-                one.Add(answer.Reply);
-                latest.Add(SipHash.Hash(answer.Token), one);
+                Digest replyDigest = default;
+                replyDigest.Add(answer.ExpiresAt);
+                replyDigest.Add((long)answer.Fingerprint);
+                replyDigest.Add(answer.Token);
+                replyDigest.Add(answer.Reply);
+                latest.Add(SipHash.Hash(answer.Token), replyDigest);
             }
         }
 
-        foreach (Digest one in latest.Values)
-            digest.AddUnordered(one);
+        foreach (Digest replyDigest in latest.Values)
+            digest.AddUnordered(replyDigest);
     }
 
     /// <summary>

@@ -15,11 +15,13 @@ internal sealed class StoredReplyBlock
     /// <summary>The alignment of records, in bytes.</summary>
     public const int Alignment = 8;
 
-    // Block bytes per index slot. Few records are this short; a block of such records fills its index first.
+    // The index has one slot per this many bytes of the block. Most records are longer; if they are shorter, the index
+    // fills up before the block does.
     private const int BytesPerSlot = 40;
     private const int OffsetBits = 16;
 
-    // Each slot holds the upper 48 bits of a token's hash and the record's offset in units, plus one. 0 means empty.
+    // Each slot holds the upper 48 bits of a token's hash and the record's offset divided by Alignment, plus one. 0
+    // means empty.
     private readonly ulong[] _slots;
 
     public StoredReplyBlock(int size)

@@ -76,8 +76,8 @@ internal sealed class Channels
         Publish(channel, message, isNews: false, of: null);
 
     /// <summary>
-    /// Publishes a server event such as +switch-master. Patterns that begin with a wildcard do not match it, because
-    /// their subscribers expect only application messages.
+    /// Publishes a server event such as +switch-master. It is not delivered to patterns that begin with a wildcard,
+    /// because their subscribers expect only application messages.
     /// </summary>
     /// <param name="channel">The event name.</param>
     /// <param name="message">The event details.</param>

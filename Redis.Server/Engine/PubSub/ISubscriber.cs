@@ -17,6 +17,9 @@ internal interface ISubscriber
     /// </summary>
     void Push(ReadOnlySpan<byte> message, bool beforeReply = false);
 
-    /// <summary>Closes the connection after sending its queued messages, because it may have missed others.</summary>
+    /// <summary>
+    /// Closes the connection after sending its queued messages. Used when the subscriber may have missed messages, so
+    /// that it notices the gap.
+    /// </summary>
     void CloseAfterPending();
 }

@@ -119,9 +119,9 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
 
     private ReadOnlySpan<byte> Channel(ReadOnlySpan<byte> prefix, int database, ReadOnlySpan<byte> rest)
     {
-        int most = prefix.Length + Numbers.MaxIntegerLength + End.Length + rest.Length;
-        if (_channel.Length < most)
-            _channel = new byte[most];
+        int maxLength = prefix.Length + Numbers.MaxIntegerLength + End.Length + rest.Length;
+        if (_channel.Length < maxLength)
+            _channel = new byte[maxLength];
         prefix.CopyTo(_channel);
         int length = prefix.Length + Numbers.FormatInteger(database, _channel.AsSpan(prefix.Length));
         End.CopyTo(_channel.AsSpan(length));

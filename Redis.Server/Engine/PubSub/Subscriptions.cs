@@ -9,10 +9,10 @@ internal sealed class Subscriptions
     private readonly Dict<bool>?[] _names = new Dict<bool>?[3];
     private volatile int _total;
 
-    /// <summary>The approximate memory used by the subscriptions. Readable from any thread.</summary>
+    /// <summary>The approximate memory used by the subscriptions. Thread-safe.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>The number of subscriptions of all kinds. Readable from any thread.</summary>
+    /// <summary>The number of subscriptions of all kinds. Thread-safe.</summary>
     public int Total => _total;
 
     /// <summary>

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Saves and restores the blocked commands, in order of arrival. Attributes that later releases added are in separate
-/// fields, one item per waiter in the same order, which older releases ignore.
+/// Saves and restores the blocked commands ("waiters"), in order of arrival. Attributes that later releases added are
+/// in separate fields, one item per waiter in the same order, which older releases ignore.
 /// </summary>
 internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 {
@@ -16,14 +16,15 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     // Each waiter's pending error, length-prefixed. Omitted if there are none.
     private const string ErrorsField = "raft-blocked-refusals";
 
-    // Each waiter's RESP version, slot, checksum and length-prefixed idempotency token; zeros for a waiter without a
-    // token. Omitted if there are none.
+    // Each waiter's RESP version, hash slot, request fingerprint and length-prefixed idempotency token; zeros for a
+    // waiter without a token. Omitted if there are none.
     private const string TokensField = "raft-blocked-tokens";
 
-    // The incarnation id of each waiter's node, 8 bytes each. Omitted if none is known.
+    // The incarnation id of each waiter's node, which identifies one run of that node's process; 8 bytes each. Omitted
+    // if none is known.
     private const string IncarnationsField = "raft-blocked-runs";
 
-    // One byte per waiter, 1 if it is suspended. Omitted if none is.
+    // One byte per waiter, 1 if it is suspended until its node confirms it after an election. Omitted if none is.
     private const string SuspendedField = "raft-blocked-suspended";
 
     public void Save(RdbExtras extras)
@@ -71,9 +72,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
             return;
         using BinaryReader reader = new(new MemoryStream(bytes));
         byte[]? databases = extras.Find(DatabasesField);
-        byte[]? runs = extras.Find(IncarnationsField);
+        byte[]? incarnations = extras.Find(IncarnationsField);
         byte[]? suspended = extras.Find(SuspendedField);
-        using BinaryReader? refusals = extras.Find(ErrorsField) is { } errors
+        using BinaryReader? errorReader = extras.Find(ErrorsField) is { } errors
             ? new BinaryReader(new MemoryStream(errors)) : null;
         try
         {
@@ -84,10 +85,10 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
                 {
                     Database = databases is null
                         ? 0 : BinaryPrimitives.ReadInt32LittleEndian(databases.AsSpan(i * sizeof(int))),
-                    PendingError = refusals?.ReadBytes(ReadLength(refusals)) ?? [],
-                    IncarnationId = runs is null
+                    PendingError = errorReader?.ReadBytes(ReadLength(errorReader)) ?? [],
+                    IncarnationId = incarnations is null
                         ? 0
-                        : BinaryPrimitives.ReadInt64LittleEndian(runs.AsSpan(i * sizeof(long))),
+                        : BinaryPrimitives.ReadInt64LittleEndian(incarnations.AsSpan(i * sizeof(long))),
                     IsSuspended = suspended is not null && suspended.AsSpan(i, 1)[0] != 0,
                 });
             }
@@ -143,10 +144,11 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         using BinaryReader reader = new(new MemoryStream(bytes));
         foreach (BlockedClient client in clients.InOrderOfArrival)
         {
-            (byte version, short slot, ulong sum) = (reader.ReadByte(), reader.ReadInt16(), reader.ReadUInt64());
+            (byte version, short slot, ulong fingerprint) =
+                (reader.ReadByte(), reader.ReadInt16(), reader.ReadUInt64());
             byte[] token = reader.ReadBytes(ReadLength(reader));
             if (version > 0)
-                clients.AttachToken(client.Id, new OnceWaiter(token, sum, slot, version));
+                clients.AttachToken(client.Id, new OnceWaiter(token, fingerprint, slot, version));
         }
     }
 
@@ -154,11 +156,11 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     {
         if (!clients.InOrderOfArrival.Any(static client => client.IncarnationId != 0))
             return;
-        byte[] runs = new byte[clients.Count * sizeof(long)];
+        byte[] incarnations = new byte[clients.Count * sizeof(long)];
         int place = 0;
         foreach (BlockedClient client in clients.InOrderOfArrival)
-            BinaryPrimitives.WriteInt64LittleEndian(runs.AsSpan(place++ * sizeof(long)), client.IncarnationId);
-        extras.Add(IncarnationsField, runs);
+            BinaryPrimitives.WriteInt64LittleEndian(incarnations.AsSpan(place++ * sizeof(long)), client.IncarnationId);
+        extras.Add(IncarnationsField, incarnations);
     }
 
     private static BlockedClient Read(BinaryReader reader)

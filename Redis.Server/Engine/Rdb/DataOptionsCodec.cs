@@ -20,7 +20,8 @@ internal static class DataOptionsCodec
             options.IgnoresChecksums ? 1 : 0, options.StreamNodeMaxBytes, options.StreamNodeMaxEntries,
             options.Databases, options.SetMaxListpackEntries, options.SetMaxListpackValue,
             options.OnceRetention,
-            // Left out while they have their defaults, so that a group with older members writes the same bytes.
+            // The two stream options are omitted while they have their defaults, so that this node writes the same
+            // bytes as older members, which do not know them.
             .. options.StreamIdmp == new DataOptions().StreamIdmp
                 ? (long[])[] : [options.StreamIdmp.Duration, options.StreamIdmp.MaxSize],
         ];

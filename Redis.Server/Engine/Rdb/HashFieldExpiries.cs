@@ -4,8 +4,9 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Stores the expiry times of hash fields in auxiliary fields before the key: time (8 bytes, little-endian), name
-/// length (4 bytes), name. Redis 7.0, which has no field expiry, ignores them and still loads the hash.
+/// Stores the expiry times of hash fields in RDB auxiliary fields before the key. For each hash field: time (8 bytes,
+/// little-endian), name length (4 bytes), name. Redis 7.0, which has no field expiry, ignores the auxiliary fields and
+/// still loads the hash.
 /// </summary>
 internal sealed class HashFieldExpiries
 {
@@ -18,7 +19,8 @@ internal sealed class HashFieldExpiries
     private readonly List<(byte[] Name, long Time)> _pending = [];
 
     /// <summary>
-    /// Whether a snapshot may contain field expiry times. This is a byte search, so a value can cause a false positive.
+    /// Whether a snapshot may contain field expiry times. This is a byte search, so a key or value that contains the
+    /// auxiliary field's name causes a false positive.
     /// </summary>
     public static bool MayOccurIn(Stream snapshot) => RdbFile.ContainsFieldName(snapshot, RdbFile.FieldExpiriesField);
 

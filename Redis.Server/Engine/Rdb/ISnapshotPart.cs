@@ -19,8 +19,9 @@ internal interface ISnapshotPart
     void Save(RdbExtras extras);
 
     /// <summary>
-    /// Adds what must be byte for byte the same on all members, however they came by their state. A member that differs
-    /// is taken out of service (<see cref="DigestView"/>).
+    /// Adds the state that must be byte for byte identical on all members, whether they replayed the log or loaded a
+    /// snapshot. Members compare digests of it, and a member whose digest differs is taken out of service
+    /// (<see cref="DigestView"/>).
     /// </summary>
     void SaveForDigest(RdbExtras extras) => Save(extras);
 
@@ -31,7 +32,10 @@ internal interface ISnapshotPart
     /// <exception cref="FormatException">The field is malformed.</exception>
     void Restore(RdbExtras extras);
 
-    /// <summary>Restores the state that belongs with the keys of a backup, after those were loaded.</summary>
+    /// <summary>
+    /// Restores this part from a backup, after the backup's keys have been loaded. By default only user data is
+    /// restored.
+    /// </summary>
     void RestoreBackup(RdbExtras extras)
     {
         if (IsUserData)

@@ -4,7 +4,8 @@ namespace Redis.Server.Engine;
 internal interface ISnapshotSink : IRdbChunkSink
 {
     /// <summary>
-    /// Whether the sink applies backpressure. Only keys that are about to change should be added then.
+    /// Whether the sink applies backpressure. While it does, the producer should add only the keys that a write is
+    /// about to change, because their old values would otherwise be lost.
     /// </summary>
     bool IsFull { get; }
 

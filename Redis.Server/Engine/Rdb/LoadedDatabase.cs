@@ -1,7 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A database that is being loaded from a file, with the original indexes of the keys that were saved out of order.
+/// A database that is being loaded from a file. Every key must get back the index that it had in the keyspace, so that
+/// key order is the same on all replicas. A snapshot saves a key early if a write is about to change it, so this class
+/// collects the original indexes of such keys.
 /// </summary>
 internal sealed class LoadedDatabase(Keyspace keyspace)
 {
@@ -39,23 +41,23 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
     {
         if (_outOfOrder.Count == 0)
             return;
-        int[] numbers = new int[keyspace.Count];
+        int[] indexes = new int[keyspace.Count];
         bool[] isTaken = new bool[keyspace.Count];
-        Array.Fill(numbers, -1);
+        Array.Fill(indexes, -1);
         foreach ((int place, int number) in _outOfOrder)
         {
-            if ((uint)place >= (uint)numbers.Length || (uint)number >= (uint)numbers.Length
-                || numbers[place] >= 0 || isTaken[number])
+            if ((uint)place >= (uint)indexes.Length || (uint)number >= (uint)indexes.Length
+                || indexes[place] >= 0 || isTaken[number])
             {
                 throw new RdbFormatException("The order of keys is damaged");
             }
 
-            numbers[place] = number;
+            indexes[place] = number;
             isTaken[number] = true;
         }
 
         int next = 0;
-        foreach (ref int number in numbers.AsSpan())
+        foreach (ref int number in indexes.AsSpan())
         {
             if (number >= 0)
                 continue;
@@ -64,6 +66,6 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
             number = next++;
         }
 
-        keyspace.Permute(numbers);
+        keyspace.Permute(indexes);
     }
 }

@@ -4,10 +4,10 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// LibLZF's format, in which RDB stores long strings. A control byte below 32 is followed by that many literals plus
-/// one; otherwise its upper three bits (7: a length byte follows) give a match length less two, and its lower five with
-/// the next byte the distance less one. The compressor makes LibLZF's "very fast" choices, so that its output is what
-/// redis-server writes for the same input.
+/// LibLZF's format, in which RDB stores long strings. A control byte n below 32 is followed by n + 1 literal bytes. Any
+/// other control byte starts a match. Its upper three bits hold the length minus 2; if they are 7, the next byte is
+/// added to the length. Its lower five bits and one more byte hold the distance minus 1. The compressor follows
+/// LibLZF's "very fast" mode, so that its output equals redis-server's for the same input.
 /// </summary>
 internal sealed class Lzf
 {

@@ -32,8 +32,8 @@ internal static class RdbFile
     public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 
     /// <summary>
-    /// A deliberately invalid <see cref="OrderField"/> pair. Nodes of peer protocol 1 do not know
-    /// <see cref="FieldExpiriesField"/>; this makes them reject the file instead of loading hashes whose fields never
+    /// A deliberately invalid value of <see cref="OrderField"/>, which makes release 0.1.0 reject the file. That
+    /// release does not know <see cref="FieldExpiriesField"/>, and would otherwise load hashes whose fields never
     /// expire.
     /// </summary>
     public static ReadOnlySpan<byte> OldVersionRejectionMarker => [0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF];

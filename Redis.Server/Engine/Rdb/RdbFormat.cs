@@ -103,7 +103,9 @@ internal enum RdbType : byte
     /// <summary>An array (8.8).</summary>
     Array = 28,
 
-    /// <summary>The first and the last of four forms of a hash with a template (8.10).</summary>
+    /// <summary>
+    /// The first of four encodings of a hash with a template (8.10); <see cref="LastHashTemplate"/> is the last.
+    /// </summary>
     FirstHashTemplate = 29,
     LastHashTemplate = 32,
 }

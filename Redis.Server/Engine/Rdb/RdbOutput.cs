@@ -12,8 +12,8 @@ internal interface IRdbChunkSink
 }
 
 /// <summary>
-/// Writes the primitives of an RDB file or a DUMP payload. With a receiver, it passes on each full chunk and buffers
-/// only one. Without one, everything is kept in <see cref="Written"/>.
+/// Writes the primitives of an RDB file or a DUMP payload. With an <see cref="IRdbChunkSink"/>, it hands each full
+/// chunk to that sink and buffers only the current chunk. Without a sink, everything is kept in <see cref="Written"/>.
 /// </summary>
 internal sealed class RdbOutput : IDisposable
 {
@@ -104,9 +104,9 @@ internal sealed class RdbOutput : IDisposable
 
         while (!bytes.IsEmpty)
         {
-            Span<byte> room = Ensure(1);
-            int count = Math.Min(room.Length, bytes.Length);
-            bytes[..count].CopyTo(room);
+            Span<byte> free = Ensure(1);
+            int count = Math.Min(free.Length, bytes.Length);
+            bytes[..count].CopyTo(free);
             _length += count;
             bytes = bytes[count..];
         }
@@ -122,27 +122,27 @@ internal sealed class RdbOutput : IDisposable
 
     public void Length(ulong value)
     {
-        Span<byte> room = Ensure(9);
+        Span<byte> free = Ensure(9);
         if (value < 1 << 6)
         {
-            room[0] = (byte)value;
+            free[0] = (byte)value;
             _length++;
         }
         else if (value < 1 << 14)
         {
-            BinaryPrimitives.WriteUInt16BigEndian(room, (ushort)(0x4000 | value));
+            BinaryPrimitives.WriteUInt16BigEndian(free, (ushort)(0x4000 | value));
             _length += 2;
         }
         else if (value <= uint.MaxValue)
         {
-            room[0] = RdbFormat.Length32;
-            BinaryPrimitives.WriteUInt32BigEndian(room[1..], (uint)value);
+            free[0] = RdbFormat.Length32;
+            BinaryPrimitives.WriteUInt32BigEndian(free[1..], (uint)value);
             _length += 5;
         }
         else
         {
-            room[0] = RdbFormat.Length64;
-            BinaryPrimitives.WriteUInt64BigEndian(room[1..], value);
+            free[0] = RdbFormat.Length64;
+            BinaryPrimitives.WriteUInt64BigEndian(free[1..], value);
             _length += 9;
         }
     }
@@ -198,23 +198,23 @@ internal sealed class RdbOutput : IDisposable
 
     private void Integer(int value)
     {
-        Span<byte> room = Ensure(5);
+        Span<byte> free = Ensure(5);
         if (value is >= sbyte.MinValue and <= sbyte.MaxValue)
         {
-            room[0] = RdbFormat.EncodedInt8;
-            room[1] = (byte)value;
+            free[0] = RdbFormat.EncodedInt8;
+            free[1] = (byte)value;
             _length += 2;
         }
         else if (value is >= short.MinValue and <= short.MaxValue)
         {
-            room[0] = RdbFormat.EncodedInt16;
-            BinaryPrimitives.WriteInt16LittleEndian(room[1..], (short)value);
+            free[0] = RdbFormat.EncodedInt16;
+            BinaryPrimitives.WriteInt16LittleEndian(free[1..], (short)value);
             _length += 3;
         }
         else
         {
-            room[0] = RdbFormat.EncodedInt32;
-            BinaryPrimitives.WriteInt32LittleEndian(room[1..], value);
+            free[0] = RdbFormat.EncodedInt32;
+            BinaryPrimitives.WriteInt32LittleEndian(free[1..], value);
             _length += 5;
         }
     }

@@ -13,8 +13,8 @@ internal sealed class RdbReader
     // The minimum bytes per key: a type, an empty name and an empty value.
     private const int MinKeyBytes = 3;
 
-    // The name of the module data in RedisRaft's snapshots. It holds that cluster's members and log position, which do
-    // not apply to this one.
+    // The name of the module data in RedisRaft's snapshots. The data holds the RedisRaft cluster's members and log
+    // position, which are irrelevant here.
     private const string RedisRaft = "redisraft";
 
     private readonly RdbInput _input;
@@ -60,13 +60,13 @@ internal sealed class RdbReader
     /// <summary>Whether the loader inserts the keys into their keyspaces or only inspects them.</summary>
     public bool KeepsKeys { get; init; } = true;
 
-    /// <summary>Bytes read so far. Readable from any thread.</summary>
+    /// <summary>Bytes read so far. Thread-safe.</summary>
     public long Offset => _input.Offset;
 
-    /// <summary>The file's used-mem field, or 0 if it has none. Readable from any thread.</summary>
+    /// <summary>The file's used-mem field, or 0 if it has none. Thread-safe.</summary>
     public long UsedMemory => Volatile.Read(ref _usedMemory);
 
-    /// <summary>Keys loaded so far. Readable from any thread.</summary>
+    /// <summary>Keys loaded so far. Thread-safe.</summary>
     public long KeysRead => Volatile.Read(ref _keysRead);
 
     /// <summary>Reads only the auxiliary fields at the start of the file.</summary>
@@ -249,7 +249,8 @@ internal sealed class RdbReader
 
         if (name.AsSpan().SequenceEqual(RdbFile.FormatField))
         {
-            // Reject a later release's snapshot, which may hold state that this release would ignore.
+            // This server wrote the file. Reject it if a later release did, because it may hold state that this release
+            // would ignore.
             if (!RdbFormat.IsKnown(_version, GroupVersion))
                 throw new RdbUnsupportedException($"RDB version {_version} is not one of 1 to {RdbFormat.NewestOf(GroupVersion)}");
 

@@ -6,7 +6,9 @@ internal enum RdbOrigin
     /// <summary>A checksummed file from Redis. Collections get compact encodings where they fit, as in Redis.</summary>
     Redis,
 
-    /// <summary>A snapshot of this server: every value keeps its encoding, and a table its order.</summary>
+    /// <summary>
+    /// A snapshot of this server: every value keeps its encoding, and a hash table keeps the order of its elements.
+    /// </summary>
     Snapshot,
 
     /// <summary>A client's RESTORE: everything is checked.</summary>
@@ -27,7 +29,7 @@ internal sealed class RdbValueReader(DataOptions options)
     /// <summary>Where the values come from.</summary>
     public RdbOrigin Origin { get; set; }
 
-    /// <summary>The RDB version that they are written in.</summary>
+    /// <summary>The RDB version in which the values were written.</summary>
     public int Version { get; set; } = RdbFormat.Version;
 
     /// <summary>The group version, which limits the accepted formats so that all members read a value alike.</summary>
@@ -64,8 +66,9 @@ internal sealed class RdbValueReader(DataOptions options)
     };
 
     /// <summary>
-    /// Whether the error for an unsupported feature of an RDB version may name that feature. The text can become
-    /// replicated state, so it depends on the group version.
+    /// Whether the error for an unsupported feature of an RDB version may name that feature. The error text can become
+    /// replicated state, for example if a script stores it, so it must stay the same as on older members until the
+    /// group version is raised.
     /// </summary>
     public bool MayNameUnsupportedFeature(int sinceVersion) =>
         Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Engine.GroupVersion.Redis88Details;
@@ -73,8 +76,8 @@ internal sealed class RdbValueReader(DataOptions options)
     private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
 
     /// <summary>
-    /// Creates the error for an unknown type. Files of newer versions are read until one occurs, because existing types
-    /// never change.
+    /// Creates the error for an unknown type. A file of a newer RDB version is rejected only when it contains such a
+    /// type, because the encodings of existing types never change.
     /// </summary>
     private RdbFormatException UnknownTypeError(RdbInput input, RdbType type) =>
         RdbFormat.IsKnown(Version, GroupVersion)

@@ -55,7 +55,7 @@ internal sealed class StreamSupplement
         {
             StreamGroup group = stream.FindGroup(input.ReadString())
                 ?? throw input.CorruptionError("Entries were given back to a group that the stream does not have");
-            bool isMadeUp = input.ReadByte() == 1;
+            bool hasPlaceholder = input.ReadByte() == 1;
             for (ulong ids = input.ReadLength(); ids > 0; ids--)
             {
                 StreamId id = StreamRdb.ReadRaw(input);
@@ -64,7 +64,7 @@ internal sealed class StreamSupplement
                 group.ReleaseEntry(id, pending.DeliveryCount);
             }
 
-            if (isMadeUp && group.FindConsumer(default) is { } owner)
+            if (hasPlaceholder && group.FindConsumer(default) is { } owner)
                 group.RemoveConsumer(owner);
         }
 

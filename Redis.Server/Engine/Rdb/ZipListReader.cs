@@ -3,8 +3,9 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A ziplist (until 6.2): total bytes (4), offset of the last element (4), elements (2), elements, 0xFF. An element is
-/// the previous one's length (1 byte, or 0xFE and 4), its encoding and its data.
+/// Reads a ziplist (Redis 6.2 and earlier): total bytes (4), offset of the last element (4), element count (2),
+/// elements, 0xFF. An element consists of the previous element's length (1 byte, or 0xFE and 4 bytes), its encoding and
+/// its data.
 /// </summary>
 internal sealed class ZipListReader : PackedReader
 {

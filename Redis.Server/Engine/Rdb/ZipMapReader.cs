@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A zipmap (until 2.4): a size byte, then key length, key, value length, unused bytes, value; 0xFF. A length is one
-/// byte, or 0xFE and four.
+/// Reads a zipmap (Redis 2.4 and earlier): a count byte, the pairs, 0xFF. Each pair is: key length, key, value length,
+/// number of unused bytes (1), value, the unused bytes. A length is one byte, or 0xFE and 4 bytes.
 /// </summary>
 internal sealed class ZipMapReader : PackedReader
 {

@@ -13,7 +13,10 @@ namespace Redis.Server.Engine.Scripting;
 internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart, int Compiled,
     IReadOnlyList<RegisteredFunction> Functions)
 {
-    /// <summary>The compiled code that each function needs, by function name. Filled on the first call.</summary>
+    /// <summary>
+    /// By function name, the Lua registry reference of the library reduced to the code that this function needs
+    /// (<see cref="LibraryPart"/>). A function's part is compiled on its first call.
+    /// </summary>
     public Dictionary<string, int> Parts { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The total source size of <see cref="Parts"/>, excluding whitespace.</summary>

@@ -12,7 +12,9 @@ internal interface IScriptHost
     /// <summary>Whether this node is the leader. Only the leader can kill a replicated script.</summary>
     bool IsLeader { get; }
 
-    /// <summary>Blocks until the log decides whether the paused script may continue.</summary>
+    /// <summary>
+    /// Blocks until the leader's decision whether the paused script may continue is committed to the log.
+    /// </summary>
     /// <param name="entry">The index of the log entry that runs the script.</param>
     /// <param name="number">The sequence number of this decision within the entry.</param>
     ScriptVerdict WaitForVerdict(long entry, int number);
@@ -24,7 +26,9 @@ internal interface IScriptHost
     /// <param name="entry">The index of the log entry that runs the script.</param>
     /// <param name="number">The sequence number of this decision within the entry.</param>
     /// <param name="own">This node's reply, which is proposed if the node is the leader.</param>
-    /// <returns>The leader's reply, or null if the script has been abandoned.</returns>
+    /// <returns>
+    /// The leader's reply, or null if this node abandons the script, as when it installs a snapshot instead.
+    /// </returns>
     byte[]? WaitForLeaderReply(long entry, int number, byte[] own);
 
     /// <summary>

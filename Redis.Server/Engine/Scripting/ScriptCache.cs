@@ -61,7 +61,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     private long _bytes;
     private long _evicted;
     private long _uses;
-    private readonly CachedScript?[] _lookupCache = new CachedScript?[64]; // lookup cache of FindText
+    private readonly CachedScript?[] _lookupCache = new CachedScript?[64]; // direct-mapped; see FindBySource
 
     public bool IsUserData => true;
 
@@ -103,14 +103,14 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     /// </summary>
     public CachedScript? FindBySource(ReadOnlySpan<byte> body)
     {
-        int letters = body.IsEmpty ? 0 : body[^1] + (3 * body[body.Length / 2]) + (7 * body[body.Length * 2 / 3]);
-        ref CachedScript? called = ref _lookupCache[(body.Length + letters) % _lookupCache.Length];
-        CachedScript? script = Volatile.Read(ref called);
+        int sampleHash = body.IsEmpty ? 0 : body[^1] + (3 * body[body.Length / 2]) + (7 * body[body.Length * 2 / 3]);
+        ref CachedScript? cacheSlot = ref _lookupCache[(body.Length + sampleHash) % _lookupCache.Length];
+        CachedScript? script = Volatile.Read(ref cacheSlot);
         if (script is { IsRemoved: false } && body.SequenceEqual(script.Body))
             return script;
         script = Find(ComputeDigest(body));
         if (script is not null)
-            Volatile.Write(ref called, script);
+            Volatile.Write(ref cacheSlot, script);
         return script;
     }
 
@@ -184,13 +184,13 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
         Clear();
         foreach ((byte[] name, byte[] body) in extras)
         {
-            bool isRecent = name.AsSpan().SequenceEqual("raft-eval-script"u8);
-            if (!isRecent && !name.AsSpan().SequenceEqual("raft-script"u8))
+            bool isEvictable = name.AsSpan().SequenceEqual("raft-eval-script"u8);
+            if (!isEvictable && !name.AsSpan().SequenceEqual("raft-script"u8))
                 continue;
             if (!ScriptHeader.TryRead(body, out ScriptHeader header, out string error))
                 throw new FormatException(error);
             CachedScript script = new(ComputeDigest(body), body, header);
-            if (isRecent)
+            if (isEvictable)
                 AddEvictable(script);
             else
                 Pin(script);

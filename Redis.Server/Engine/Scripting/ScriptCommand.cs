@@ -17,8 +17,9 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
     public ScriptIsRead IsInferredRead { get; init; } = static (_, _) => false;
 
     /// <summary>
-    /// Whether <see cref="IsRead"/> depends on state that later log entries can replace. A lagging node may then
-    /// misclassify a write as a read; it detects this once it has applied up to the read index.
+    /// Whether <see cref="IsRead"/> depends on state that later log entries can replace, such as a function's flags. A
+    /// lagging node may then take a call that writes for a read. The node detects the mistake by checking again once it
+    /// has applied the log up to the read index.
     /// </summary>
     public bool IsReadStateDependent { get; init; }
 

@@ -76,18 +76,18 @@ internal static class ScriptCommands
     /// </summary>
     public static ScriptRun? Admit(CommandContext context, ScriptFlags flags, bool isDeclared, bool isReadOnlyCall)
     {
-        bool isSaidToRead = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
-        bool isReadOnly = isSaidToRead || !context.IsApplying;
-        bool isFull = context.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
+        bool isDeclaredReadOnly = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
+        bool isReadOnly = isDeclaredReadOnly || !context.IsApplying;
+        bool isOverMaxmemory = context.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
         if (!isDeclared)
-            return new ScriptRun(isReadOnly, RefusesOom: isFull);
+            return new ScriptRun(isReadOnly, RefusesOom: isOverMaxmemory);
         if (isReadOnlyCall && (flags & ScriptFlags.NoWrites) == 0)
         {
             context.Reply.Error("ERR Can not execute a script with write flag using *_ro command."u8);
             return null;
         }
 
-        if (isFull && !isSaidToRead)
+        if (isOverMaxmemory && !isDeclaredReadOnly)
         {
             // Redis rejects the command before it looks up the script, except inside MULTI/EXEC, where it reports the
             // script's own OOM error.

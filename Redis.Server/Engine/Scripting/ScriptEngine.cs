@@ -159,8 +159,8 @@ internal sealed class ScriptEngine : IDisposable
     /// <summary>Runs a library's top-level code and returns the functions it registers, or null on error.</summary>
     /// <param name="library">The compiled library code.</param>
     /// <param name="isRequested">
-    /// False if the library is being restored. It has loaded successfully before, so <see cref="ScriptMonitor"/> does
-    /// not monitor it.
+    /// True if a client's command loads the library. False if the library is being restored: it has loaded successfully
+    /// before, so <see cref="ScriptMonitor"/> does not supervise it.
     /// </param>
     /// <param name="error">The error message, if loading failed.</param>
     public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
@@ -193,7 +193,10 @@ internal sealed class ScriptEngine : IDisposable
         _redis.Dispose();
     }
 
-    /// <summary>Selects the libraries of the group version, and pushes a prelude function and compiled code.</summary>
+    /// <summary>
+    /// Switches Lua's built-in libraries to the behavior of the current group version. Then pushes an entry function of
+    /// Prelude.lua, and the compiled code as its argument.
+    /// </summary>
     private void PushEntryPoint(int entryPoint, int code)
     {
         LuaThread lua = _machine.Script;
@@ -223,7 +226,8 @@ internal sealed class ScriptEngine : IDisposable
     {
         SetRedisVersion(RedisVersion.InScripts(_context.Version));
         _machine.Begin();
-        // Release 0.1.0 has no limit on result size, so log entries enforce it only once all members support it.
+        // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only once all members
+        // enforce the limit.
         _machine.LimitsResultLength = !_context.IsApplying || _context.Version >= GroupVersion.Streams;
         _redis.Begin(run);
         _json.Begin();

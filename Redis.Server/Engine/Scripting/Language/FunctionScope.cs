@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine.Scripting.Language;
 
-/// <summary>Tracks the locals visible in a function, so that errors can name a local, upvalue or global.</summary>
+/// <summary>
+/// Tracks the locals visible in a function, so that error messages can say whether a variable is a local, an upvalue or
+/// a global.
+/// </summary>
 internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
 {
     private readonly List<string> _locals = [];

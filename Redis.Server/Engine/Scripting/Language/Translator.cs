@@ -40,8 +40,8 @@ internal sealed class Translator
     private FunctionScope Scope => _expressions.Scope;
 
     /// <summary>
-    /// Translates a script to a Lua 5.4 chunk that takes the prelude's helpers as arguments and returns the script as a
-    /// function.
+    /// Translates a script to a Lua 5.4 chunk that takes the helper functions of Prelude.lua as arguments and returns
+    /// the script as a function.
     /// </summary>
     /// <param name="source">The Lua 5.1 source, decoded as Latin-1.</param>
     /// <param name="chunk">The chunk name for error messages.</param>

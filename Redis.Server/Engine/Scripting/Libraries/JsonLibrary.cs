@@ -36,7 +36,8 @@ internal sealed class JsonLibrary
     public JsonOptions Options => _options;
 
     /// <summary>
-    /// Implements cjson.decode_array_with_array_mt. The prelude exposes it once the group version supports it.
+    /// Implements cjson.decode_array_with_array_mt. Prelude.lua exposes it to scripts once all members of the group
+    /// support it.
     /// </summary>
     public int DecodeArrayWithMetatable(LuaThread lua) => Switch(lua, "decode_array_with_array_mt",
         () => _options.MarksDecodedArrays, on => _options.MarksDecodedArrays = on);

@@ -26,7 +26,10 @@ internal sealed class JsonOptions
 
     public bool MarksDecodedArrays { get; set; }
 
-    /// <summary>Whether a table is an array if its metatable has __is_cjson_array. Set by the group version.</summary>
+    /// <summary>
+    /// Whether a table is an array if its metatable has __is_cjson_array. True once all members of the group support
+    /// this.
+    /// </summary>
     public bool SupportsArrayMetatable { get; set; }
 
     /// <summary>The Lua registry reference of the metatable that marks decoded arrays.</summary>

@@ -96,7 +96,7 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
         return !text.IsEmpty;
     }
 
-    // The next four functions do not validate their arguments, because the prelude has done so.
+    // The next four functions do not validate their arguments, because their wrappers in Prelude.lua have done so.
     private static (string, LuaFunction) Unary(string name, Func<double, double> function) =>
         (name, lua => Return(lua, function(lua.Number(1))));
 

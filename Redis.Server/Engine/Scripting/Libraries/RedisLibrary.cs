@@ -219,7 +219,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     }
 
     /// <summary>
-    /// Whether the written data exceeds the script's size limit. IsCutOff alone is not deterministic, because it
+    /// Whether the written data exceeds the script's size limit. IsDropped alone is not deterministic, because it
     /// depends on the capacity of the writer's current buffer.
     /// </summary>
     private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > machine.MaxResultLength;

@@ -64,8 +64,9 @@ internal sealed class StringLibrary(LuaMachine machine)
     }
 
     /// <summary>
-    /// Implements the prelude's match_at(text, pattern, from[, neverAnchored]). For the first match at or after "from",
-    /// returns its start, its end, the matched text and the captures (or the matched text again if there are none).
+    /// Implements Prelude.lua's helper match_at(text, pattern, from[, neverAnchored]). For the first match at or after
+    /// "from", returns its start, its end, the matched text and the captures (or the matched text again if there are
+    /// none).
     /// </summary>
     private int MatchAt(LuaThread lua)
     {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// An error in a managed function called from Lua. After the function has returned, the prelude raises it as a Lua
-/// error, prefixed with the location of the call.
+/// An error in a managed function called from Lua. After the function has returned, its wrapper in Prelude.lua raises
+/// the error as a Lua error, prefixed with the location of the call.
 /// </summary>
 internal sealed class LuaErrorException(string message) : Exception(message)
 {

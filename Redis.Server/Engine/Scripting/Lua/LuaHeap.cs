@@ -4,9 +4,11 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// The allocator of one Lua state. Actual heap usage depends on earlier scripts and on garbage collection, so it
-/// differs between replicas and must not determine when a script pauses. Pauses depend on <see cref="Charged"/>
-/// instead, which deterministically counts the long strings, tables, functions and coroutines that the script creates.
+/// The allocator of one Lua state. A long script pauses at intervals, so that the leader can decide through the log
+/// whether it may continue (the "verdict"). All replicas must pause at the same points. Actual heap usage depends on
+/// earlier scripts and on garbage collection, so it differs between replicas and cannot be used for that. Pauses depend
+/// on <see cref="Charged"/> instead, which deterministically counts the long strings, tables, functions and coroutines
+/// that the script creates.
 /// </summary>
 /// <remarks>
 /// Short strings (which are interned) and the resizing of tables and stacks depend on the collector, so they are not
@@ -136,10 +138,10 @@ internal sealed unsafe class LuaHeap : IDisposable
         if (size == 0 || !TryCharge(state, kind, size))
             return 0;
         bool isObject = kind is Table or Function or Thread && Of(state)._objects is { IsActive: true };
-        nint made = isObject ? Of(state)._objects!.Allocate((long)size) : Grow(0, size);
-        if (made != 0)
+        nint address = isObject ? Of(state)._objects!.Allocate((long)size) : Grow(0, size);
+        if (address != 0)
             state->Used += (long)size;
-        return made;
+        return address;
     }
 
     private static nint Grow(nint block, nuint size)

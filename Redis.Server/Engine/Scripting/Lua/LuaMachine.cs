@@ -35,8 +35,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     // Instructions between two checks of the limits.
     private const int HookInterval = 1000;
 
-    // Work is measured in bytes. This is the cost of one instruction: its time, plus the memory that LuaHeap does not
-    // charge.
+    // A script's work is the sum of its instructions and allocations, measured in bytes. One instruction counts as this
+    // many bytes, which covers its time and the small allocations that LuaHeap does not charge.
     private const int InstructionBytes = 25;
 
     // The maximum work between two pauses, regardless of the memory limit: five million instructions.
@@ -97,14 +97,14 @@ internal sealed unsafe class LuaMachine : IDisposable
     public Func<bool> OnPoll { get; set; } = () => true;
 
     /// <summary>
-    /// Called after each fixed amount of work (instructions and allocations), at the same point on every replica.
-    /// Returns false to stop the script.
+    /// Pauses the script, so that the leader can decide whether it may continue. Called after each fixed amount of work
+    /// (instructions and allocations), at the same point on every replica. Returns false to stop the script.
     /// </summary>
     public Func<bool> OnPause { get; set; } = () => true;
 
     /// <summary>
     /// Whether the script exceeds its memory limit after garbage collection. The result differs between nodes, so use
-    /// it only to propose a verdict in <see cref="OnPause"/>.
+    /// it only for the decision that the leader proposes in <see cref="OnPause"/>.
     /// </summary>
     public bool IsOverMemory
     {
@@ -287,7 +287,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// Returns the LUA_EXTRASPACE area, which precedes the state. New threads copy the main thread's.
+    /// Returns the LUA_EXTRASPACE area, which precedes the state. It holds the handle of this object; Lua copies it
+    /// from the main thread to each new thread.
     /// </summary>
     private static nint* ExtraSpace(nint state) => (nint*)(state - sizeof(nint));
 
@@ -303,7 +304,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         int results;
         try
         {
-            // A script can catch a node fault with pcall and run briefly afterwards, so refuse all further calls.
+            // After a failure of this node (NodeFaultException), a script may catch the error with pcall and run
+            // briefly, so refuse all further calls.
             results = machine._failure is not null ? machine.RaiseFailure(lua)
                 : machine._functions[(int)LuaApi.lua_tointegerx(state, LuaApi.RegistryIndex - 1, null)](lua);
         }

@@ -3,10 +3,10 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// Allocates tables, functions and coroutines at deterministic addresses. Lua hashes such a table key by the low 32
-/// bits of its address, so with a normal allocator the order of pairs() and the timing of table growth would differ
-/// between replicas. Here each script allocates sequentially from a 4 GiB-aligned window, which gives its objects the
-/// same low 32 bits on every replica.
+/// Allocates tables, functions and coroutines at deterministic addresses. When such an object is used as a table key,
+/// Lua hashes the low 32 bits of its address, so with a normal allocator the order of pairs() and the timing of table
+/// growth would differ between replicas. Here each script allocates sequentially from a 4 GiB-aligned window, which
+/// gives its objects the same low 32 bits on every replica.
 /// </summary>
 /// <remarks>
 /// Addresses are not reused within a script, because reuse would depend on the garbage collector. Chunks without live
