@@ -1,6 +1,8 @@
 namespace Redis.Server;
 
-/// <summary>The modules of this build. Nothing else outside a module's folder refers to it.</summary>
+/// <summary>
+/// The modules of this build. This list is the only code outside a module's folder that refers to the module.
+/// </summary>
 internal static class ModuleList
 {
     public static IReadOnlyList<ServerModule> All { get; } =

@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Bootstraps a cluster with this node as its only member; a restart in between resumes it. Data imported from a Redis
-/// file is in no log entry, so the bootstrap is complete only once that data is in a snapshot.
+/// Bootstraps a cluster with this node as its only member; an interrupted bootstrap is resumed after the restart. Data
+/// imported from a Redis file is in no log entry, so the bootstrap is complete only once that data is in a snapshot.
 /// </summary>
 internal sealed class ClusterBootstrap(
     Consensus consensus, ServerApplyLoop application, GroupUpgrade upgrade, SharedOptions sharedOptions,
@@ -46,7 +46,7 @@ internal sealed class ClusterBootstrap(
         }
 
         upgrade.ProposeIfDue();
-        sharedOptions.ProposeIfChanged(); // they must be in effect for a client's first command
+        sharedOptions.ProposeIfChanged(); // the options must be in effect before a client's first command
         await assignSlots().ConfigureAwait(false);
         if (hasImported
             && await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)

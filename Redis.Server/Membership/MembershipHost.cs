@@ -6,6 +6,7 @@ namespace Redis.Server;
 /// <summary>Connects the library's <see cref="ClusterMembership"/> to the server's options and life cycle.</summary>
 internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMembershipHost
 {
+    /// <summary>The names of the server's options and commands, which the library quotes in its messages.</summary>
     private static readonly MembershipTerms Terms = new(
         "raft.bootstrap", "raft.addr", "raft.cluster-name", "raft.id", "raft.remove-dead-after", "RAFT.NODE REMOVE",
         "RAFT.CLUSTER JOIN");

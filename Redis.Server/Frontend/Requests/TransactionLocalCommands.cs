@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>A local command in a transaction.</summary>
+/// <summary>A queued command that only the client's own node runs, such as AUTH or CONFIG SET.</summary>
 /// <param name="Position">Its index among the queued commands.</param>
-/// <param name="Command">Its row of the command table.</param>
+/// <param name="Command">Its definition in the command table.</param>
 /// <param name="Frame">The request as the client sent it.</param>
 internal readonly record struct QueuedLocalCommand(int Position, Command Command, byte[] Frame);
 

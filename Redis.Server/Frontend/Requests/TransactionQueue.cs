@@ -14,7 +14,7 @@ internal sealed class TransactionQueue(Action<long> count)
     /// <summary>Whether the client is between MULTI and EXEC.</summary>
     public bool IsOpen { get; private set; }
 
-    /// <summary>Whether a command was refused when it was queued, so that EXEC will be too.</summary>
+    /// <summary>Whether a command was refused when it was queued, in which case EXEC is refused too.</summary>
     public bool IsBroken { get; set; }
 
     /// <summary>Whether a queued command needs a log entry.</summary>
@@ -32,7 +32,7 @@ internal sealed class TransactionQueue(Action<long> count)
     /// <summary>Whether a queued command may add data.</summary>
     public bool MayAddData { get; private set; }
 
-    /// <summary>Whether a local command is queued.</summary>
+    /// <summary>Whether a command is queued that only the client's own node runs.</summary>
     public bool HasLocal { get; private set; }
 
     /// <summary>Whether the transaction has an idempotency token (RAFT.ONCE).</summary>
@@ -51,7 +51,7 @@ internal sealed class TransactionQueue(Action<long> count)
 
     public IReadOnlyList<(Command Command, byte[] Frame)> Frames => _frames;
 
-    /// <summary>The memory of the queued commands. Any thread.</summary>
+    /// <summary>The memory of the queued commands. Thread-safe.</summary>
     public long Bytes
     {
         get;
@@ -63,13 +63,14 @@ internal sealed class TransactionQueue(Action<long> count)
     }
 
     /// <summary>
-    /// The number and memory of the commands of the EXEC in flight; a count of -1 if there is none. Any thread.
+    /// The number of commands in the EXEC that awaits its reply, and their memory. The count is -1 if there is no such
+    /// EXEC. Thread-safe.
     /// </summary>
     public (int Count, long Bytes) InFlight { get; private set; } = (-1, 0);
 
     public void Open() => IsOpen = true;
 
-    /// <summary>Called when EXEC is staged.</summary>
+    /// <summary>Called when EXEC is added to the client's next batch of requests.</summary>
     public void OnExecStaged() => InFlight = (_frames.Count, Bytes);
 
     /// <summary>Called on the apply thread when EXEC is answered.</summary>

@@ -5,8 +5,9 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The internal command that replaces CLIENT UNBLOCK when its target waits in the replicated state. As a log entry it
-/// takes effect before the rest of its pipeline or transaction, and its reply is exact. Clients cannot call it.
+/// The internal command that replaces CLIENT UNBLOCK when the client to unblock is blocked in the replicated state.
+/// Because it is a log entry, it takes effect before the later commands of the caller's pipeline or transaction, and
+/// its reply says reliably whether the client was unblocked. Clients cannot call it.
 /// </summary>
 internal static class UnblockEntry
 {
@@ -22,7 +23,8 @@ internal static class UnblockEntry
     };
 
     /// <summary>
-    /// The request that replaces CLIENT UNBLOCK, or null if the client does not wait for a log entry.
+    /// The request that replaces CLIENT UNBLOCK, or null if no replacement applies, for example because the client to
+    /// unblock has no command that can block.
     /// </summary>
     public static byte[]? Rewrite(ClientServices services, CommandArgs args)
     {
@@ -35,7 +37,8 @@ internal static class UnblockEntry
     }
 
     /// <summary>
-    /// Rewrites the calls in a transaction. Those that the client may no longer make have been replaced already.
+    /// Rewrites the CLIENT UNBLOCK calls in a transaction. Permissions need no check here: the caller has already
+    /// replaced the commands that the client is no longer allowed to run.
     /// </summary>
     public static void RewriteQueued(ClientServices services, TransactionQueue queue)
     {
@@ -51,6 +54,7 @@ internal static class UnblockEntry
         }
     }
 
+    /// <summary>The arguments that the client passed to CLIENT UNBLOCK, for the slow log.</summary>
     private static List<byte[]> Given(CommandArgs args)
     {
         List<byte[]> given = [];

@@ -3,22 +3,26 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A read barrier for decisions that are final on arrival: a login, a refusal, an administrative command, a
-/// subscription. The request waits until this node has applied every acknowledged change of users. Accepted reads and
-/// writes need no barrier, because they are checked again in log order (<see cref="OrderedRights"/>). An OOM refusal
-/// waits in the same way, for acknowledged deletions. Network thread only.
+/// A read barrier for requests that this node decides without the log: logins, permission errors, administrative
+/// commands and subscriptions. Such a request waits until this node has applied every acknowledged ACL change;
+/// otherwise a lagging node could accept an old password. Accepted reads and writes need no barrier, because they are
+/// checked again in log order (<see cref="OrderedRights"/>). An OOM error waits for the barrier too, because
+/// acknowledged deletions may have freed memory. Network thread only.
 /// </summary>
 /// <remarks>
-/// Without a leader the node decides by what it knows, because operators and other nodes must be able to log in then.
+/// Without a leader there is no barrier, and the node uses the users that it has. Operators and other nodes must be
+/// able to log in during an outage.
 /// </remarks>
 internal sealed class UserBarrier(ClientServices services)
 {
-    // Requests that end at or before this position in the client's input were sent before the last barrier began.
+    // Requests that end at or before this position in the client's input were sent before the last barrier began, so
+    // they need no new one.
     private long _coveredBytes;
     private long _position;
 
     /// <summary>
-    /// Whether the request that was just offered to the gate has to be offered again after the barrier.
+    /// Whether the request that <see cref="Gate"/> has just checked needs a barrier, and must be checked again
+    /// afterwards.
     /// </summary>
     public bool IsRequested { get; private set; }
 
@@ -35,7 +39,7 @@ internal sealed class UserBarrier(ClientServices services)
     /// <summary>Records where the next request ends in the client's input.</summary>
     public void Offer(long end) => _position = end;
 
-    /// <summary>Asks for a barrier before the request; false if it is to be decided now.</summary>
+    /// <summary>Requests a barrier for the current request; false if the request must be decided without one.</summary>
     public bool TryRequest()
     {
         IConsensus consensus = services.Host.Consensus;
@@ -44,7 +48,9 @@ internal sealed class UserBarrier(ClientServices services)
             && services.Scripts.Monitor.BusyError is null;
     }
 
-    /// <summary>Completes when the users are current, or when the leader does not confirm that in time.</summary>
+    /// <summary>
+    /// Completes when this node has applied all acknowledged ACL changes, or when the read barrier fails or times out.
+    /// </summary>
     /// <param name="received">Bytes that the client has sent so far.</param>
     public async Task PassAsync(long received)
     {
@@ -57,7 +63,10 @@ internal sealed class UserBarrier(ClientServices services)
         }
     }
 
-    /// <summary>The login of nodes never waits: a barrier needs the links that it opens.</summary>
+    /// <summary>
+    /// Whether AUTH or HELLO has credentials other than those of raft.cluster-user. A peer's login must not wait,
+    /// because the barrier itself needs the connections between peers.
+    /// </summary>
     private bool IsClientLogin(CommandArgs args)
     {
         int user = args.Is(0, "hello"u8) ? 3 : args.Count - 2;
@@ -76,6 +85,8 @@ internal sealed class UserBarrier(ClientServices services)
             || !AclPassword.AreEqual(args[user + 1], ByteText.Encode(login.Password));
     }
 
-    /// <summary>The commands by which nodes form and repair a cluster never wait either.</summary>
+    /// <summary>
+    /// Whether this is raft.cluster-user. Its commands form and repair the cluster, so they never wait for a barrier.
+    /// </summary>
     private bool IsNodesUser(AclUser user) => user.Name == services.Options.Raft.ClusterUser;
 }

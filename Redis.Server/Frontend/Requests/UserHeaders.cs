@@ -1,23 +1,30 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Builds the <see cref="UserPayload"/> header of a connection, and caches it until users change.</summary>
+/// <summary>
+/// Builds the <see cref="UserPayload"/> header, which names the client's user in a log entry so that permissions can be
+/// checked again when the entry is applied. The header is cached until a user changes.
+/// </summary>
 internal sealed class UserHeaders(ClientServices services)
 {
     private (string? User, long Revision, long AdmittedAt) _key;
     private byte[]? _header;
 
     /// <summary>
-    /// The header for the requests that are checked from now on; null if users are not replicated, or the group version
-    /// does not support it.
+    /// The header for the next requests of a client of this node; null if users are not replicated, or the group
+    /// version does not support it.
     /// </summary>
     /// <param name="user">The name of the client's user.</param>
-    /// <param name="admittedAt">See <see cref="ClientSession.AdmittedAt"/>.</param>
+    /// <param name="admittedAt">
+    /// When the connection was accepted without a password, by the leader's clock; otherwise 0.
+    /// </param>
     public byte[]? Of(string user, long admittedAt = 0)
     {
         if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.ReplicatesUsers)
             return null;
 
-        // Cluster time never decreases, so no entry that is still to be applied can lock such a connection out.
+        // A connection without a password is rejected if it was accepted after the entry that set a password. Entry
+        // timestamps never decrease, so once an entry as late as admittedAt has been applied, no future entry can cause
+        // that, and the header can omit the time.
         if (admittedAt <= services.Host.ApplyLoop.ClusterTime)
             admittedAt = 0;
 
@@ -34,8 +41,8 @@ internal sealed class UserHeaders(ClientServices services)
     }
 
     /// <summary>
-    /// The header for relayed requests. Their node may have lagged, so they are always checked again, and a user that
-    /// this node does not know counts as deleted.
+    /// The header for requests that another node has forwarded. That node may have checked them against stale users, so
+    /// the revision -1 forces a new check, and a user that this node does not know counts as deleted.
     /// </summary>
     public byte[]? OfProxied(string user)
     {

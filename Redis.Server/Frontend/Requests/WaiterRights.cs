@@ -3,8 +3,9 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A blocked client whose user loses the permission keeps its place, and gets the error when it would be served, as in
-/// Redis 7.2. All nodes must agree on that, so its node proposes the verdict as an entry. Apply thread only.
+/// Rechecks the permissions of blocked clients (waiters). As in Redis 7.2, a client whose user loses the permission
+/// stays blocked, and gets the error when it would otherwise be served. All nodes must agree on whether the client is
+/// served, so the node that it is connected to proposes the result of the check as a log entry. Apply thread only.
 /// </summary>
 internal sealed class WaiterRights
 {
@@ -23,7 +24,9 @@ internal sealed class WaiterRights
         users.Changed += OnUserChanged;
     }
 
-    /// <summary>Checks a command that has just blocked, because its user may have changed since it arrived.</summary>
+    /// <summary>
+    /// Checks a command that has just blocked, because its user may have changed since the command arrived.
+    /// </summary>
     public void OnBlocked(EntryPosition waiter, RequestStream stream)
     {
         if (_users.Find(stream.Client.UserName) is { Rights: { IsUnrestricted: false } rights } user
@@ -70,6 +73,7 @@ internal sealed class WaiterRights
         return rights.Check(command, args);
     }
 
+    /// <summary>Proposes the error that the waiter will get. An empty error allows the command again.</summary>
     private void ProposeVerdict(EntryPosition waiter, string refusal)
     {
         if (_context.Version >= GroupVersion.Streams)

@@ -5,7 +5,9 @@ namespace Redis.Server.Frontend;
 
 /// <summary>Who waits for an entry or a read index: a client's request, or a callback of the server's own.</summary>
 /// <param name="Stream">The client; null for a callback.</param>
-/// <param name="Number">The number of the write, or of the last request of a batch with reads.</param>
+/// <param name="Number">
+/// The sequence number, within the client's connection, of the write or of the last request of a batch with reads.
+/// </param>
 /// <param name="Done">Receives the outcome on the apply thread.</param>
 /// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>
 /// <param name="IsRead">Whether the client waits for a read index.</param>
@@ -13,10 +15,14 @@ internal readonly record struct Proposer(
     RequestStream? Stream, long Number, Action<ProposalFate>? Done = null, bool SurvivesLeaderChange = false,
     bool IsRead = false)
 {
-    /// <summary>The write. Its slot cannot be reused before Raft has reported its outcome.</summary>
+    /// <summary>
+    /// The client's write. The stream reuses request objects, but not before Raft has reported the outcome.
+    /// </summary>
     public ClientRequest? Request => Stream?[Number];
 
-    /// <summary>The watched keys that the leader has to check, because the entry does not carry them.</summary>
+    /// <summary>
+    /// The watched keys that the leader has to check, because they are not included in the log entry.
+    /// </summary>
     public WatchSet? UncarriedWatches => Request is { CarriesWatches: false } request ? request.Watches : null;
 }
 
@@ -25,19 +31,19 @@ internal enum WorkKind : byte
     /// <summary>Apply a committed entry, and answer the request that proposed it.</summary>
     Apply,
 
-    /// <summary>The read index of a batch is confirmed and applied.</summary>
+    /// <summary>Run the reads of a batch, whose read index has been confirmed and applied.</summary>
     ConfirmReads,
 
-    /// <summary>A client has requests that need nothing from Raft.</summary>
+    /// <summary>Run a client's requests that need neither a log entry nor a read index.</summary>
     Advance,
 
-    /// <summary>The outcome of a write is unknown.</summary>
+    /// <summary>Fail a write whose outcome is unknown.</summary>
     LoseWrite,
 
-    /// <summary>No leader has confirmed the reads of a batch.</summary>
+    /// <summary>Fail the reads of a batch, because no leader has confirmed their read index.</summary>
     LoseReads,
 
-    /// <summary>A write was refused, or a relayed request has its reply.</summary>
+    /// <summary>Deliver a finished reply: the error for a refused write, or the reply to a forwarded request.</summary>
     Resolve,
 
     /// <summary>Run an action.</summary>
@@ -47,7 +53,7 @@ internal enum WorkKind : byte
 /// <summary>An item of the apply loop's queue.</summary>
 /// <param name="Kind">What to do.</param>
 /// <param name="Stream">The client, if it is connected to this node.</param>
-/// <param name="Number">The number of its request, or of the last one of a batch.</param>
+/// <param name="Number">The sequence number of the client's request, or of the last request of a batch.</param>
 /// <param name="Entry">The entry to apply. For <see cref="WorkKind.Resolve"/>, its payload is the reply.</param>
 /// <param name="Action">Runs after the entry, or alone.</param>
 /// <param name="Proposal">The entry's proposal id, if it has one.</param>

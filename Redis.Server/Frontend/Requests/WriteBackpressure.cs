@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Backpressure for writes: while too many bytes wait to be committed, no client is read from, so that sockets fill
-/// instead of memory. Updated under the consensus lock; any thread may wait.
+/// Backpressure for writes: while too many bytes wait to be committed, no client is read from, so that requests wait in
+/// the socket buffers instead of this process's memory. Updated under the consensus lock; any thread may wait.
 /// </summary>
 /// <remarks>
 /// The wait has a deadline. If the backlog has not shrunk for raft.proxy-response-timeout, clients are read from again
@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend;
 /// </remarks>
 internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider time)
 {
-    // Far below what Raft refuses (RaftOptions.MaxUncommittedBytes).
+    // Far below the backlog at which Raft refuses proposals (RaftOptions.MaxUncommittedBytes).
     private const long HighWatermark = 256L << 20;
     private const long LowWatermark = HighWatermark / 2;
 
@@ -31,7 +31,9 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     /// <summary>Completes when clients may be read from.</summary>
     public Task WaitForCapacityAsync() => _capacity is { } capacity ? capacity.Task : Task.CompletedTask;
 
-    /// <summary>Raises the watermarks by the largest write, so that a single one does not hold others back.</summary>
+    /// <summary>
+    /// Raises the watermarks by the largest write, so that one huge write does not pause all other clients.
+    /// </summary>
     public void OnProposed(int bytes) => _largestWrite = Math.Max(_largestWrite, bytes);
 
     /// <summary>Called after every step of Raft, including its ticks.</summary>

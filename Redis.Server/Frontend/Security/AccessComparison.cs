@@ -5,8 +5,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Compares the nodes' users and passwords. A password on one node alone protects nothing, because the others have the
-/// same data. Each node polls the others, and reports differences in the log and in INFO. A follower without a password
-/// also enforces its leader's (<see cref="RefusalOf"/>).
+/// same data. Each node polls the others, and reports differences in the log and in INFO. A follower that has no
+/// password configured requires the leader's password from its clients (<see cref="RefusalOf"/>).
 /// </summary>
 internal sealed class AccessComparison(
     IConsensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
@@ -23,10 +23,11 @@ internal sealed class AccessComparison(
     private Dictionary<int, string> _found = [];
     private Dictionary<int, string> _reported = [];
 
-    // The demands of the peers that require a password, by node id; null unless this node lacks one and a peer has one.
+    // The summaries of the peers that require a password, by node id. Null if this node requires a password too, or if
+    // no peer does.
     private volatile Dictionary<int, AuthConfigSummary>? _stricterPeers;
 
-    /// <summary>A description of the current differences; empty if there are none. Any thread.</summary>
+    /// <summary>A description of the current differences; empty if there are none. Thread-safe.</summary>
     public string Warning { get; private set; } = "";
 
     /// <summary>What this node requires of clients.</summary>
@@ -34,10 +35,11 @@ internal sealed class AccessComparison(
 
     /// <summary>
     /// The error for a client's reads and writes if the leader requires a password that this node does not, and the
-    /// client has not given it; otherwise null. Any thread.
+    /// client has not given it; otherwise null. Thread-safe.
     /// </summary>
     /// <remarks>
-    /// This node does not know the password. It is right if this node would have the leader's digest with it.
+    /// This node does not know the leader's password. To verify a client's password, it computes the digest that it
+    /// would have with that password as requirepass, and compares the result with the leader's digest.
     /// </remarks>
     public byte[]? RefusalOf(ClientLogin login)
     {
@@ -83,24 +85,25 @@ internal sealed class AccessComparison(
 
     private async Task CompareAsync(IReadOnlyList<Raft.Core.Member> members)
     {
-        AuthConfigSummary?[] demands = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
+        AuthConfigSummary?[] summaries = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
         AuthConfigSummary own = Own;
         Dictionary<int, AuthConfigSummary> stricter = [];
         Dictionary<int, string> found = [];
         for (int i = 0; i < members.Count; i++)
         {
-            if (demands[i] is { } other && other != own)
+            if (summaries[i] is { } other && other != own)
                 found[members[i].Id] = DifferenceOf(members[i], other, own);
 
-            // A peer that does not answer keeps its last demand: a lost message must not lift the password.
-            AuthConfigSummary? demand = demands[i] ?? _stricterPeers?.GetValueOrDefault(members[i].Id);
-            if (demand is { RequiresPassword: true } && !own.RequiresPassword)
-                stricter[members[i].Id] = demand;
+            // For a peer that does not answer, keep its previous summary. Otherwise one lost message would let clients
+            // in without the password.
+            AuthConfigSummary? summary = summaries[i] ?? _stricterPeers?.GetValueOrDefault(members[i].Id);
+            if (summary is { RequiresPassword: true } && !own.RequiresPassword)
+                stricter[members[i].Id] = summary;
         }
 
         _stricterPeers = stricter.Count > 0 ? stricter : null;
 
-        // An operator changes one node after the other, so a difference counts only when it is found twice.
+        // An operator changes one node after the other, so a difference counts only when two polls in a row find it.
         Dictionary<int, string> lasting = found.Where(pair => _found.GetValueOrDefault(pair.Key) == pair.Value)
             .ToDictionary();
         foreach ((int id, string difference) in lasting)

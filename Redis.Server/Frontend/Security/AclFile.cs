@@ -93,8 +93,8 @@ internal static class AclFile
 
     /// <summary>
     /// Splits a line into words. Redis splits at spaces and treats quotes as ordinary characters. Here a quote at the
-    /// start of a word or of a rule's value also groups, because <see cref="Save"/> writes such quotes. Returns false
-    /// if a word begins with an unbalanced quote.
+    /// start of a word or of a rule's value also begins a quoted string, which may contain spaces, because
+    /// <see cref="Save"/> writes such strings. Returns false if a word begins with an unbalanced quote.
     /// </summary>
     private static bool TrySplit(string line, out List<byte[]> words)
     {
@@ -116,22 +116,22 @@ internal static class AclFile
     private static bool TryApply(string place, List<string> merged, AclRules rules, AclRights rights,
         StringBuilder errors)
     {
-        bool isWhole = true, isTold = false;
+        bool isValid = true, hasReportedError = false;
         foreach (string rule in merged)
         {
             AclRuleError error = rules.Apply(rights, rule);
-            isWhole &= error == AclRuleError.None;
+            isValid &= error == AclRuleError.None;
             if (error == AclRuleError.UnknownCommand)
             {
                 errors.Append($"{place}: Error in applying operation '{rule}': {error.Text()}. ");
             }
-            else if (error != AclRuleError.None && !isTold)
+            else if (error != AclRuleError.None && !hasReportedError)
             {
                 errors.Append($"{place}: {error.Text()}. ");
-                isTold = true;
+                hasReportedError = true;
             }
         }
 
-        return isWhole;
+        return isValid;
     }
 }

@@ -16,6 +16,7 @@ internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string 
 
     public long UpdatedAt { get; } = Platform.UtcNow.ToUnixTimeMilliseconds();
 
+    /// <summary>The monotonic timestamp of the latest occurrence.</summary>
     public long At { get; set; } = Platform.Timestamp;
 
     public TimeSpan Age => Platform.ElapsedSince(At);
@@ -48,16 +49,16 @@ internal sealed class AclLog(Func<long> maxLength)
         lock (_entries)
         {
             _refusals[(int)entry.Reason]++;
-            LinkedListNode<AclLogEntry>? like = _entries.First;
-            for (int i = 0; like is not null && !like.Value.IsRepeatedBy(entry); i++)
-                like = i + 1 < MaxMergeCandidates ? like.Next : null;
+            LinkedListNode<AclLogEntry>? repeated = _entries.First;
+            for (int i = 0; repeated is not null && !repeated.Value.IsRepeatedBy(entry); i++)
+                repeated = i + 1 < MaxMergeCandidates ? repeated.Next : null;
 
-            if (like is not null)
+            if (repeated is not null)
             {
-                entry.Count = like.Value.Count + 1;
-                entry.Id = like.Value.Id;
-                entry.CreatedAt = like.Value.CreatedAt;
-                _entries.Remove(like);
+                entry.Count = repeated.Value.Count + 1;
+                entry.Id = repeated.Value.Id;
+                entry.CreatedAt = repeated.Value.CreatedAt;
+                _entries.Remove(repeated);
             }
             else
             {

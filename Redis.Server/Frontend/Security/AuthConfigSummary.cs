@@ -17,18 +17,20 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
     public IReadOnlyList<string> Words => [RequiresPassword ? Yes : No, Digest];
 
     /// <param name="users">The users of this node.</param>
-    /// <param name="nodes">Names the user of nodes, which does not count.</param>
+    /// <param name="nodes">Supplies raft.cluster-user. Only peers log in as that user, so the digest omits it.</param>
     /// <param name="clusterId">Salts the digest.</param>
-    /// <param name="requirePass">The hash of a password: the demand as it would be with that as requirepass.</param>
+    /// <param name="requirePass">
+    /// The hash of a password, or null. If given, the summary is computed as if requirepass were set to that password.
+    /// </param>
     public static AuthConfigSummary Of(UserDirectory users, RaftSection nodes, string clusterId,
         string? requirePass = null)
     {
         StringBuilder text = new(clusterId);
         foreach (AclUser user in users.All)
         {
-            bool isShared = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
-            bool isOfNodes = user.Name == AclText.OfOption(nodes.ClusterUser) && user != users.Default;
-            if (!isShared && !isOfNodes)
+            bool isReplicated = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
+            bool isClusterUser = user.Name == AclText.OfOption(nodes.ClusterUser) && user != users.Default;
+            if (!isReplicated && !isClusterUser)
             {
                 AclRights rights = user.Rights;
                 if (requirePass is not null && user == users.Default)

@@ -11,14 +11,14 @@ internal sealed record CertificateExpiry(string Option, string Subject, DateTime
 {
     public static CertificateExpiry Of(string option, SslStreamCertificateContext identity, X509ChainPolicy trust)
     {
-        X509Certificate2[] shown = [identity.TargetCertificate, .. identity.IntermediateCertificates];
+        X509Certificate2[] chain = [identity.TargetCertificate, .. identity.IntermediateCertificates];
 
-        // During CA rotation two certificates have the CA's name. One valid certificate is enough, so use the later
-        // expiry.
+        // During CA rotation the trust store has two CA certificates with the same subject. One valid certificate is
+        // enough, so use the later expiry.
         X509Certificate2? authority = trust.CustomTrustStore
-            .Where(one => one.SubjectName.RawData.AsSpan().SequenceEqual(shown[^1].IssuerName.RawData))
+            .Where(one => one.SubjectName.RawData.AsSpan().SequenceEqual(chain[^1].IssuerName.RawData))
             .MaxBy(one => one.NotAfter);
-        X509Certificate2 first = (authority is null ? shown : [.. shown, authority]).MinBy(one => one.NotAfter)!;
+        X509Certificate2 first = (authority is null ? chain : [.. chain, authority]).MinBy(one => one.NotAfter)!;
         return new CertificateExpiry(option, first.Subject, first.NotAfter.ToUniversalTime());
     }
 }

@@ -30,21 +30,21 @@ internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExp
             return;
 
         (_known, _lastCheckedAt) = (current, now);
-        foreach (CertificateExpiry term in current)
+        foreach (CertificateExpiry expiry in current)
         {
-            if (term.ExpiresAt <= now)
+            if (expiry.ExpiresAt <= now)
             {
                 logger.LogWarning(
                     "{Option}: the certificate '{Subject}' expired on {End}. Other nodes and clients refuse this node: {Advice}",
-                    term.Option, term.Subject, CertificateCheck.FormatTime(term.ExpiresAt), Advice(term));
+                    expiry.Option, expiry.Subject, CertificateCheck.FormatTime(expiry.ExpiresAt), Advice(expiry));
             }
-            else if (term.ExpiresAt - now < WarningPeriod)
+            else if (expiry.ExpiresAt - now < WarningPeriod)
             {
                 logger.LogWarning(
                     "{Option}: the certificate '{Subject}' expires on {End}, in {Days} days. Then other nodes and clients refuse this node: {Advice}",
-                    term.Option, term.Subject, CertificateCheck.FormatTime(term.ExpiresAt),
-                    (int)(term.ExpiresAt - now).TotalDays,
-                    Advice(term));
+                    expiry.Option, expiry.Subject, CertificateCheck.FormatTime(expiry.ExpiresAt),
+                    (int)(expiry.ExpiresAt - now).TotalDays,
+                    Advice(expiry));
             }
         }
     }

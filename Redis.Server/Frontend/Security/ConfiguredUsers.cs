@@ -67,15 +67,15 @@ internal static class ConfiguredUsers
         if (users.UsesFile)
             return null;
 
-        // A default user that only differs by requirepass needs no line of its own.
+        // The default user needs no directive if requirepass alone produces its current rules.
         UserDirectory plain = new(users.Table, section);
         plain.SetDefaultPassword(section.RequirePass);
-        string usual = AclText.Rules(plain.Default.Rights);
+        string impliedRules = AclText.Rules(plain.Default.Rights);
         return
         [
             // skips users deleted through the log
             .. users.LocalUsers.Select(own => users.Find(own.Name)).OfType<AclUser>()
-                .Where(user => user.Name != UserDirectory.DefaultName || AclText.Rules(user.Rights) != usual)
+                .Where(user => user.Name != UserDirectory.DefaultName || AclText.Rules(user.Rights) != impliedRules)
                 .Select(user => ByteText.Decode(AclText.Bytes(AclText.Line(user.Name, user.Rights)))),
         ];
     }
@@ -117,10 +117,10 @@ internal static class ConfiguredUsers
     private static ConfigurationException InvalidDirective(Directive directive, string word, string reason)
     {
         string name = directive.Arguments[0];
-        bool isOpen = word is ['+' or '-' or '~' or '%' or '&' or '(', ..] || word == AclText.OfOption(name);
+        bool isSafeToShow = word is ['+' or '-' or '~' or '%' or '&' or '(', ..] || word == AclText.OfOption(name);
         return (directive
             with
         { Text = $"user {name} (hidden)" })
-        .ToException($"Error in user declaration '{(isOpen ? word : "(hidden)")}': {reason}");
+        .ToException($"Error in user declaration '{(isSafeToShow ? word : "(hidden)")}': {reason}");
     }
 }

@@ -4,9 +4,9 @@ namespace Redis.Server.Frontend;
 /// Authenticates peers with raft.cluster-user and raft.cluster-password, independently of the ACL users.
 /// </summary>
 /// <remarks>
-/// After a restart a node knows only its configured users until it has applied the log, and after a restore only those
-/// of the backup. If peers were checked against these stale users, a cluster whose password had changed could not elect
-/// a leader, and so would never apply the change.
+/// After a restart a node knows only its configured users until it has applied the log, and after a restore only the
+/// users in the backup. If peers were checked against these stale users, a cluster whose password had changed could not
+/// elect a leader, and so would never apply the change.
 /// </remarks>
 internal sealed class NodeLogin(RaftSection options, UserDirectory users)
 {

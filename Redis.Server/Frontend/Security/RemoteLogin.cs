@@ -15,7 +15,7 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
     /// <summary>
     /// Returns null if this node also accepts the client, or else the error reply. Replicated users are identical on
     /// all nodes, so the forwarding node's password check is trusted. A login without a password is not trusted,
-    /// because that node may not have applied the entry that set one.
+    /// because that node may not have applied the entry that gave the user a password.
     /// </summary>
     /// <param name="users">This node's users.</param>
     /// <param name="isSameCluster">Whether the forwarding node belongs to this cluster.</param>

@@ -39,7 +39,9 @@ internal sealed class SecretArguments(OptionTable options)
         "migrate" => IsSecretOf(MigrateClauses, args, 6, index),
         "config|set" =>
             index > 1 && (index % 2 == 0 ? Find(args[index]) is null : IsSecretValue(Find(args[index - 1]))),
-        "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null, // SET was meant
+
+        // CONFIG GET requirepass PASSWORD is probably a mistyped CONFIG SET.
+        "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null,
         "raft.config" =>
             index > 1 && IsSecretOfRaft(Find(args[2]) ?? options.Find($"raft.{ByteText.Decode(args[2])}"), index),
 
@@ -51,11 +53,16 @@ internal sealed class SecretArguments(OptionTable options)
 
     private Option? Find(ReadOnlySpan<byte> name) => options.Find(ByteText.Decode(name));
 
+    /// <summary>The value of an unknown option is secret too: its name may be a mistyped requirepass.</summary>
     private static bool IsSecretValue(Option? option) => option is null || option.Has(OptionFlags.Sensitive);
 
     private static bool IsSecretOfRaft(Option? option, int index) =>
         option is null || (index > 2 && IsSecretValue(option));
 
+    /// <summary>
+    /// Whether the argument at an index is secret, in a command whose keyword clauses begin at
+    /// <paramref name="start"/>.
+    /// </summary>
     private static bool IsSecretOf(Clause[] clauses, CommandArgs args, int start, int index)
     {
         int at = start;

@@ -133,7 +133,7 @@ internal sealed class TlsSettings
     }
 
     /// <summary>
-    /// A chain policy that never downloads anything, because the peer controls the URLs in its certificate.
+    /// A chain policy that never downloads anything, because a peer could put any URL into its certificate.
     /// </summary>
     private static X509ChainPolicy Offline(X509ChainTrustMode trust) => new()
     {

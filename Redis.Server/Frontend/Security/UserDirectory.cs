@@ -2,8 +2,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The effective users of this node. Replicated users (<see cref="ReplicatedUsers"/>) override local users, which are
-/// the default user and those in the configuration. With an aclfile all users are local. Modified at startup and on the
-/// apply thread; readable from any thread.
+/// the default user and the users in this node's configuration. With an aclfile all users are local. Modified at
+/// startup and on the apply thread; readable from any thread.
 /// </summary>
 internal sealed class UserDirectory
 {

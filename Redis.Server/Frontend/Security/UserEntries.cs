@@ -15,8 +15,8 @@ internal sealed class UserEntries(UserDirectory users)
     private static readonly byte[] Yes = "1"u8.ToArray();
     private static readonly byte[] No = "0"u8.ToArray();
 
-    // Arguments of raft.setuser: user name, acl-pubsub-default is allchannels, user is configured locally, its local
-    // rules, then the rules to apply.
+    // Arguments of raft.setuser: the user name; whether acl-pubsub-default is allchannels; whether the user is
+    // configured on the proposing node; the rules configured there; then the rules to apply.
     private const int FirstRule = 5;
 
     public IReadOnlyList<Command> Rows => field ??=
@@ -142,9 +142,9 @@ internal sealed class UserEntries(UserDirectory users)
     {
         string name = AclText.Of(args[1]);
         AclRules rules = new(users.Table, args.Is(2, Yes), context.Version);
-        bool isOwn = args.Is(3, Yes);
+        bool isConfiguredLocally = args.Is(3, Yes);
         if (!users.Replicated.TryFind(name, out AclRights? before))
-            before = isOwn ? rules.Parse(AclText.Of(args[4])) : null;
+            before = isConfiguredLocally ? rules.Parse(AclText.Of(args[4])) : null;
 
         if (!AclRules.IsValidName(args[1]))
         {
@@ -152,13 +152,14 @@ internal sealed class UserEntries(UserDirectory users)
         }
         else if (rules.Apply(before ?? rules.NewUser(), AclText.Of(args, FirstRule), out AclRights after) is { } error)
         {
-            // Only this node knows the typed password, so a reply that all nodes store must quote the hash.
-            IAclErrorObserver? witness = context.Once.IsRecording ? null : context.DenialObserver;
-            context.Reply.Error($"ERR {witness?.AsTyped(error) ?? error}");
+            // The entry has only password hashes; the client's node can put the typed password back into the error. It
+            // must not do so for RAFT.ONCE, whose reply is stored and must be identical on all nodes.
+            IAclErrorObserver? observer = context.Once.IsRecording ? null : context.DenialObserver;
+            context.Reply.Error($"ERR {observer?.AsTyped(error) ?? error}");
         }
         else
         {
-            users.Replicated.Set(name, after, isOwn);
+            users.Replicated.Set(name, after, isConfiguredLocally);
             context.Common?.Changed(CommonKind.User, name);
             context.Reply.Ok();
         }

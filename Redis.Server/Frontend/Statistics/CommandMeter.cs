@@ -8,14 +8,15 @@ namespace Redis.Server.Frontend;
 /// of one is the start of the next, which saves a clock read. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Reading the clock is a measurable part of a GET. So a client's pipelined calls of one fast read command with short
-/// arguments and replies are timed together: the total is exact, and the histogram gets their average.
+/// Reading the clock takes a measurable share of a GET's time. So when a client pipelines calls of the same fast read
+/// command, with short arguments and replies, the calls are timed together: the total is exact, and the histogram gets
+/// their average.
 /// </remarks>
 internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICallMeter
 {
     private const int MaxUntimedBytes = 1024;
 
-    // Microseconds. Below this threshold the slow log wants the time of every call.
+    // Microseconds. If slowlog-log-slower-than is lower than this, every call is timed individually.
     private const int MinSlowLogThreshold = 1000;
 
     private readonly DiagnosticsSection _options = options.Diagnostics;
@@ -121,7 +122,8 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     }
 
     /// <summary>
-    /// Records a request that was answered without running a command: a refusal, or a reply of MULTI.
+    /// Records a request that was answered without running a command: a refusal, or a reply such as QUEUED that belongs
+    /// to a transaction.
     /// </summary>
     public void Answered(ClientRequest request, IClientIdentity client)
     {
@@ -152,7 +154,8 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// <summary>Gives each untimed call its share of the time, and returns what remains for the timed one.</summary>
     private long ShareWithUntimedCalls(long nanoseconds, IClientIdentity? client)
     {
-        // A long time is the work of the timed call, or a pause of the process. The slow log has to see it.
+        // The share is capped at 10 microseconds. A longer time is due to the timed call or to a pause of the process,
+        // and must not be averaged away, or the slow log would miss it.
         const long maxShare = 10_000;
         long share = Math.Min(nanoseconds / (_untimedCalls + 1), maxShare);
         long shared = share * _untimedCalls;

@@ -31,7 +31,7 @@ internal sealed class CommandRecord(Command command)
             (_histogram ??= new LatencyHistogram()).Record(nanoseconds);
     }
 
-    /// <summary>Adds the time of calls that were counted without one.</summary>
+    /// <summary>Adds the duration of calls that were first counted with a duration of zero.</summary>
     public void AddTime(long nanosecondsEach, int calls, bool isTracked)
     {
         Nanoseconds += nanosecondsEach * calls;

@@ -13,7 +13,7 @@ internal sealed class CommandStatistics
     private CommandRecord?[] _records = new CommandRecord?[512];
     private long _processed;
 
-    /// <summary>Commands executed since startup. Any thread.</summary>
+    /// <summary>Commands executed since startup. Thread-safe.</summary>
     public long Processed => Volatile.Read(ref _processed);
 
     /// <summary>Error replies since startup.</summary>

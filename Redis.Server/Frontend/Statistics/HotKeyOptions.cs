@@ -65,7 +65,7 @@ internal sealed class HotKeyOptions
         return options;
     }
 
-    /// <summary>Writes the selected slots as ranges, each a single slot or a first and last one.</summary>
+    /// <summary>Writes the selected slots as ranges, each as [slot] or [first, last].</summary>
     public void WriteSlots(RespWriter reply)
     {
         int header = reply.BeginDeferred();

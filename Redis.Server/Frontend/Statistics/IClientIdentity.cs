@@ -12,7 +12,10 @@ internal interface IClientIdentity
     /// <summary>The name from CLIENT SETNAME, or empty.</summary>
     string Name { get; }
 
-    /// <summary>Whether its last MULTI or EXEC was in lower case. MONITOR shows those as they were sent.</summary>
+    /// <summary>
+    /// Whether its last MULTI or EXEC was in lower case. Their bytes are not kept, and MONITOR must show them in the
+    /// case that the client used.
+    /// </summary>
     bool WritesLowerCase { get; }
 
     /// <summary>Reports the duration of one of the client's commands.</summary>

@@ -100,7 +100,8 @@ internal static class LatencyCommands
     }
 
     /// <summary>
-    /// The commands named by the arguments. A container includes its subcommands; unknown names are ignored.
+    /// The commands named by the arguments. A container command such as CONFIG includes its subcommands; unknown names
+    /// are ignored.
     /// </summary>
     private static List<Command> NamedCommands(CommandTable table, CommandArgs args)
     {

@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The recent samples of one latency event. Each second keeps only its worst.</summary>
+/// <summary>
+/// The recent samples of one latency event. Of the samples within one second, only the highest is kept.
+/// </summary>
 internal sealed class LatencySeries
 {
     private const int Capacity = 160;
@@ -13,7 +15,7 @@ internal sealed class LatencySeries
 
     public (long Time, long Milliseconds) Latest => _latest;
 
-    /// <summary>The all-time maximum, which outlives its sample.</summary>
+    /// <summary>The all-time maximum, which is kept even after its sample has been dropped.</summary>
     public long Worst { get; private set; }
 
     public void Add(long time, long milliseconds)

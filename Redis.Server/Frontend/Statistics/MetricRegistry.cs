@@ -4,8 +4,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The metrics of one node, published through System.Diagnostics.Metrics. Values are computed on demand, on the
-/// reader's thread. Modules add theirs before the node starts, and read each other's by name, so that none depends on
-/// another.
+/// reader's thread. Modules add their metrics before the node starts. They read each other's metrics by name, so that
+/// no module depends on another.
 /// </summary>
 internal sealed class MetricRegistry : IDisposable
 {
@@ -14,7 +14,7 @@ internal sealed class MetricRegistry : IDisposable
     /// <summary>For histograms and metrics with labels, which <see cref="Read"/> does not cover.</summary>
     public Meter Meter { get; } = new("RedisOnRaft");
 
-    /// <summary>Adds a gauge. It has no sample while its value is null, so no alert compares with it.</summary>
+    /// <summary>Adds a gauge. While its value is null it exports no sample, so no alert can fire on it.</summary>
     public void Gauge(string name, string description, Func<double?> value, string? unit = null)
     {
         _values.Add(name, value);

@@ -44,7 +44,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : IScriptCallObserver
         Line.Raw(System.Text.Encoding.Latin1.GetBytes($"+{microseconds / 1_000_000}.{microseconds % 1_000_000:000000} [{database} {address}]"));
         if (args.Count == 0)
         {
-            // EXEC and MULTI are not parsed again after the network thread, so only their name is known.
+            // The network thread does not pass on the arguments of EXEC and MULTI, so only the command is known.
             Quote(command.FullNameIn(isLowerCase));
         }
 

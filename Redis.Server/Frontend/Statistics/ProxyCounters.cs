@@ -26,7 +26,10 @@ internal sealed class ProxyCounters
         Interlocked.Add(ref _outstanding, requests);
     }
 
-    /// <summary>Counts requests that involve the leader but whose reply this node produces.</summary>
+    /// <summary>
+    /// Counts requests for which this follower sends a proposal or a read index request to the leader. The follower
+    /// produces their replies itself, so they never count as outstanding.
+    /// </summary>
     public void Forwarded(int requests) => Interlocked.Add(ref _requests, requests);
 
     public void OnReplied() => Interlocked.Decrement(ref _outstanding);

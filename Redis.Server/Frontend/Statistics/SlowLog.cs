@@ -35,7 +35,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
         IReadOnlyList<byte[]> words = command.Form is { } form
             ? [.. NamesOf(form.Of, isLowerCase || client is null), .. form.Arguments(args)]
             : args.Count > 0 ? Shorten(command, args)
-            : [command.FullNameIn(isLowerCase)]; // MULTI and DISCARD are not parsed again
+            : [command.FullNameIn(isLowerCase)]; // MULTI and DISCARD arrive here without arguments
         _entries.AddFirst(
             new SlowLogEntry(_nextId++, now, microseconds, words, client?.Address ?? "", client?.Name ?? ""));
         while (_entries.Count > options.SlowLogMaxLength)

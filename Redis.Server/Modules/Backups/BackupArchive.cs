@@ -16,7 +16,8 @@ internal sealed record BackupSummary(BackupContents Contents, bool HasKeys, IRea
 /// the SHA-256 of all preceding bytes. It is written and read sequentially, so it can be piped.
 /// </summary>
 /// <remarks>
-/// Release 0.2.0 wrote no SHA-256. It stops reading after the last RDB file, so it restores these too.
+/// Release 0.2.0 wrote no SHA-256. That release stops reading after the last RDB file, so it can also restore backups
+/// that have the hash.
 /// </remarks>
 internal static class BackupArchive
 {
@@ -37,7 +38,7 @@ internal static class BackupArchive
     {
         using HashingStream hashed = new(output);
 
-        // Not disposed: that would end the archive before the hash.
+        // Not disposed, because disposing would write tar's end-of-archive blocks before the hash file.
         TarWriter archive = new(hashed, TarEntryFormat.Pax, leaveOpen: true);
         using MemoryStream description = new(contents.ToJson());
         Add(BackupContents.FileName, description);
@@ -81,7 +82,10 @@ internal static class BackupArchive
         }
     }
 
-    /// <summary>Reads no more than the first key. A stream that can seek is also checked for truncation.</summary>
+    /// <summary>
+    /// Reads the manifest, and each RDB file only up to its first key. A stream that can seek is also checked for
+    /// truncation.
+    /// </summary>
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public static BackupSummary ReadSummary(Stream input)
     {
@@ -173,7 +177,9 @@ internal static class BackupArchive
             throw new InvalidDataException("it is damaged: its checksum does not match");
     }
 
-    /// <summary>TarReader has several exceptions for a damaged header.</summary>
+    /// <summary>
+    /// Reads the next entry, and maps TarReader's various errors for a damaged header to one exception type.
+    /// </summary>
     private static TarEntry? NextEntry(TarReader archive)
     {
         try

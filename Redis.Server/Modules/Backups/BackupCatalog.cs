@@ -7,6 +7,8 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class BackupCatalog
 {
     private readonly IBackupStore _store;
+
+    // The names of the ".unfinished" files, which a non-atomic store keeps beside a backup during its upload.
     private readonly HashSet<string> _markers;
     private readonly List<StoredBackup> _all;
     private readonly List<Cluster> _clusters = [];
@@ -25,7 +27,9 @@ internal sealed class BackupCatalog
         ];
         _all.ForEach(Assign);
 
-        // Only the newest backup of each name was read. The oldest may have a group that was removed since.
+        // A file name has only the first group's id, and Assign read only the newest manifest for each such id. Read
+        // each cluster's oldest manifest too: it may list a group that was removed since, and so show that two clusters
+        // are the same.
         foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
         {
             if (oldest.Summary is { } summary)
@@ -53,7 +57,10 @@ internal sealed class BackupCatalog
         }
     }
 
-    /// <summary>Selects the newest backup of the cluster that the operator must mean; null if there is none.</summary>
+    /// <summary>
+    /// Selects the newest backup of the cluster to restore, which is inferred if the store holds several; null if there
+    /// is no backup.
+    /// </summary>
     /// <param name="clusterId">A prefix of the id of one of its groups; empty for any.</param>
     /// <param name="targetGroups">Returns the ids of the groups that are restored into.</param>
     /// <param name="output">Receives a line for each skipped cluster or backup.</param>
@@ -91,8 +98,9 @@ internal sealed class BackupCatalog
         : null;
 
     /// <summary>
-    /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> complete ones stay. An incomplete one
-    /// never counts, and stays while it is among the newest, because another process may be writing it.
+    /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> complete ones stay. An incomplete
+    /// backup does not count toward that number. It is kept while it is among the newest, because another process may
+    /// still be writing it.
     /// </summary>
     /// <param name="written">The backup that was just checked. It stays, even if others are dated later.</param>
     /// <param name="contents">Its manifest.</param>
@@ -112,7 +120,8 @@ internal sealed class BackupCatalog
                 Delete(backup, output);
         }
 
-        // Until there are that many backups, the archive may reach further back than they do.
+        // Prune the log archive only once `keep` backups exist. Until then, keep even the entries that are older than
+        // the oldest backup.
         if (complete == keep && Archive.Count > 0 && oldestKept.Positions is { } positions)
         {
             HashSet<string> removed = [.. own.Groups.Except(contents.Groups.Select(group => group.ShortId))];
@@ -123,7 +132,7 @@ internal sealed class BackupCatalog
             }
         }
 
-        // Delete markers without a backup, unless they are recent enough for an upload in progress.
+        // Delete leftover ".unfinished" marker files, unless they are recent enough for an upload in progress.
         string oldest = own.Backups.LastOrDefault()?.Name ?? written;
         foreach (string name in _markers.Select(marker => marker[..^BackupName.Unfinished.Length]))
         {
@@ -137,7 +146,8 @@ internal sealed class BackupCatalog
 
     private static Cluster ChooseAmong(List<Cluster> clusters, Func<IEnumerable<string>> targetGroups)
     {
-        // A replacement cluster backs up its empty state before it is restored.
+        // Ignore clusters without keys: a new cluster may have backed up its empty state while it waited for the
+        // restore.
         List<Cluster> remaining = clusters.FindAll(cluster => cluster.MayHaveKeys);
         if (remaining.Count <= 1)
             return remaining.FirstOrDefault() ?? clusters[0];
@@ -148,7 +158,8 @@ internal sealed class BackupCatalog
         if (remaining is [var only])
             return only;
 
-        // A cluster that ran at the same time as the target is not the one that the target replaces.
+        // Choose the target's own backups, unless another cluster's backups ended before the target's began. Only such
+        // a cluster can be a lost one that the target is meant to replace.
         if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
             return own;
 

@@ -38,7 +38,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
 
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
-    /// <summary>Whether the archive ends with a hash of all its bytes. Those of release 0.2.0 do not.</summary>
+    /// <summary>Whether the archive ends with a hash of all its bytes. Backups of release 0.2.0 do not.</summary>
     public bool HasHash { get; private init; } = true;
 
     /// <summary>The total size of the RDB files.</summary>

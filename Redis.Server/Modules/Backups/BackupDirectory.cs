@@ -22,7 +22,8 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         RemoveAbandoned();
         WithIoErrors(() =>
         {
-            // Outside the try block: an existing file belongs to another process, and must not be deleted.
+            // Created outside the try block: if the file exists already, another process is writing it, and the catch
+            // block must not delete it.
             FileStream file = Create(unfinished);
             string written = unfinished;
             try

@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// Names of backups, such as redis-raft-20260731T041500Z-139d2eae.tar: the time, by which they sort, and the first
-/// group of the cluster, so that clusters never overwrite each other's. Release 0.2.0 wrote only the time.
+/// group of the cluster, so that clusters never overwrite each other's backups. Release 0.2.0 wrote only the time.
 /// </summary>
 internal static class BackupName
 {
@@ -13,7 +13,10 @@ internal static class BackupName
 
     public const string Extension = ".tar";
 
-    /// <summary>The suffix of a file that is still being written, or of its marker.</summary>
+    /// <summary>
+    /// The suffix of a file that is still being written. A store that cannot rename files instead keeps an empty marker
+    /// file with this suffix during the upload.
+    /// </summary>
     public const string Unfinished = ".unfinished";
 
     private const string Prefix = "redis-raft-";

@@ -33,8 +33,9 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
     {
-        // If this process is killed, the program sees the end of its input and stores a truncated file. A marker
-        // reveals that for a backup. The archive needs none, because its writer repeats whatever it has not verified.
+        // If this process is killed, the program sees the end of its input and stores a truncated file. For a backup,
+        // an empty marker file that exists during the upload reveals this. Files of the log archive need no marker,
+        // because the archiver uploads again whatever it has not verified.
         string? marker = BackupName.IsBackup(name) ? name + BackupName.Unfinished : null;
         if (marker is not null)
             Send(marker, _ => { });
@@ -53,7 +54,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         }
 
         if (marker is not null)
-            TryDelete(marker); // if it stays, the backup is only verified again before it counts
+            TryDelete(marker); // a leftover marker only makes readers verify the backup again
     }
 
     public void Read(string name, Action<Stream> read) => Get(name, stream =>
@@ -104,7 +105,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         catch (InvalidDataException exception) when (output.HasEnded && process.WaitForExit(timeout)
             && process.ExitCode != 0)
         {
-            // The program has failed, which says nothing about the backup.
+            // The data ended early because the program failed, so do not report the backup as corrupt.
             throw new BrokenPipeException(exception);
         }
     });
@@ -171,7 +172,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
 
         if (process.ExitCode != 0 || failure is not null)
         {
-            // A child process may hold the pipe open.
+            // Wait with a timeout, because a child of the program may keep standard error open.
             string reason = errorOutput.Wait(ExitTimeout) ? errorOutput.Result : "";
             throw new IOException($"'{commandLine}' ended with exit code {process.ExitCode}{reason}", failure);
         }
@@ -224,7 +225,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     /// <summary>The program has closed a pipe early. Its exit code and standard error give the reason.</summary>
     private sealed class BrokenPipeException(Exception inner) : IOException(inner.Message, inner);
 
-    /// <summary>Kills a program whose remaining output is not needed.</summary>
+    /// <summary>Thrown to make <c>Run</c> kill a program whose remaining output is not needed.</summary>
     private sealed class ReadAbandonedException : Exception;
 
     /// <summary>A pipe to or from the program that reports each transfer, to reset the timeout.</summary>

@@ -83,7 +83,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                 }
             }
 
-            // Slow snapshots get several attempts, even after the timeout.
+            // After the timeout, fail at once if migrations could not be paused. If they were paused but keys moved
+            // during the snapshots, allow several attempts, because one slow attempt can use up the timeout.
             if (Stopwatch.GetElapsedTime(start) > MigrationTimeout && (saved is null || ++attempts == MaxAttempts))
                 throw new IOException(hold.Obstacle);
 
@@ -120,7 +121,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     }
 
     /// <summary>
-    /// Waits for a time whose name is unused, because a failed backup deletes the file with its name.
+    /// Waits until the current time gives a backup name that is not in use. A failed backup deletes the file with its
+    /// name, so reusing a name could destroy an earlier backup.
     /// </summary>
     private DateTimeOffset WaitForFreeName(string groupId)
     {

@@ -3,9 +3,9 @@ using System.Text;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Rejects a chunk of RAFT.RESTORE before it enters the log if the data would not fit into memory. Once committed, it
-/// would crash every node, and again at each restart. The restore tool checks all nodes beforehand; this check protects
-/// against other callers, and knows only the memory of the node that receives the request.
+/// Rejects a chunk of RAFT.RESTORE before it enters the log if the data would not fit into memory. Once committed, such
+/// a chunk would crash every node, and again at each restart. The restore tool checks all nodes beforehand; this check
+/// protects against other callers, and knows only the memory of the node that receives the request.
 /// </summary>
 internal static class RestoreAdmission
 {

@@ -6,7 +6,9 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>The destination of one group of a backup.</summary>
 /// <param name="Group">The group, if it exists already.</param>
-/// <param name="Named">The nodes that the operator named for it. Those without a cluster will join it.</param>
+/// <param name="Named">
+/// The nodes that the operator named for it. Nodes that are not in a cluster yet will join the group.
+/// </param>
 internal sealed record RestoreDestination(MappedGroup? Group, IReadOnlyList<string> Named);
 
 /// <summary>
@@ -133,7 +135,8 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
     }
 
     /// <summary>
-    /// All nodes hold the same data, so too little memory would crash them all, and again at each restart.
+    /// Checks a node's memory and disk space. All nodes hold the same data, so too little memory would crash them all,
+    /// and again at each restart.
     /// </summary>
     private void CheckCapacity(string node, RaftInfo info, long incoming, long size)
     {

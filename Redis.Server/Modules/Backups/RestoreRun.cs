@@ -35,7 +35,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         return contents;
     }
 
-    /// <summary>Restores a backup. Nothing is changed until it and all nodes have been checked.</summary>
+    /// <summary>Restores a backup. Nothing is changed until the backup and all nodes have been checked.</summary>
     /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
     public void Run(IBackupStore store, string name)
     {
@@ -55,11 +55,13 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         _targets.ForEach(target => target.Check());
         stop.ThrowIfCancellationRequested();
 
-        // Only now: if the backup were corrupt, the groups would keep their keys and need their old slots.
+        // Assign the slots only after every group has verified its file. If the backup were corrupt, the groups would
+        // keep their old keys, and would need their old slots.
         if (_plan is not null)
             Assign(_plan);
 
-        // Concurrently: groups propagate the restored users to each other, which may lock this process out.
+        // End the restore in all groups concurrently. A group that has finished propagates the restored users to the
+        // others, which may invalidate this tool's credentials there.
         Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
         string[] keys = Task.WhenAll(ending).GetAwaiter().GetResult();
         _isDone = true;
@@ -152,8 +154,8 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     }
 
     /// <summary>
-    /// Completes the migrations that the backup interrupted. This may fail because the users have changed; all keys are
-    /// served regardless.
+    /// Completes the slot migrations that were in progress when the backup was taken. This may fail because the
+    /// restored users reject this tool's credentials; the cluster serves all keys even then.
     /// </summary>
     private void CompleteMigrations(IReadOnlyList<SlotBatch> moves)
     {

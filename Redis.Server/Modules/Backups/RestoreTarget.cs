@@ -59,7 +59,7 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
         }
         catch (IOException)
         {
-            // The next restore replaces this one.
+            // The restore stays unfinished in the group until the next restore replaces it.
         }
     }
 

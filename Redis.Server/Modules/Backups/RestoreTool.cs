@@ -90,7 +90,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         foreach (string path in _from.Value)
             replay.AddSource(path, _timeout.Value);
 
-        // Without --replace the nodes are new, and their own log is not the one that is meant.
+        // The target's group ids help to choose among the archived logs only with --replace. Without it the target is a
+        // new, empty cluster, and the log to replay is that of another cluster.
         return replay.Build(target, _cluster.Value ?? "", () => _replace.Value ? preflight.GroupIds : []);
     }
 }

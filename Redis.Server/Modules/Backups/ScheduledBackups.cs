@@ -57,7 +57,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         }
     }
 
-    /// <summary>Whether the thread must continue. If not, the next change of options may start another.</summary>
+    /// <summary>Whether the thread must continue. If not, the next change of options may start a new thread.</summary>
     private bool ShouldContinue()
     {
         lock (_lock)

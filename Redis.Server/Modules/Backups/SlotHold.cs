@@ -12,13 +12,14 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
 {
     private const string MigrationBusy = "ERR RedisRaft only supports one concurrent migration currently";
 
-    // A single group has no migrations, and may have sharding disabled.
+    // Empty for a single group without migrating slots: it needs no pause, and may have sharding disabled.
     private readonly LeaderLink[] _leaders = groups is [{ IsMoving: false }]
         ? [] : [.. groups.Select(group => new LeaderLink(access, group.Addresses))];
 
+    // Each group's token from the first HOLD. A group returns the same token until its slots change or keys migrate.
     private string[] _marks = [];
 
-    /// <summary>The reason why the last call returned null or false.</summary>
+    /// <summary>The reason why <see cref="TryBegin"/> or <see cref="HasHeld"/> last returned null or false.</summary>
     public string Obstacle { get; private set; } = "";
 
     /// <summary>Starts the pause, and returns each group's slots. Null while keys are still migrating.</summary>
@@ -38,7 +39,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         }
         catch (FormatException exception)
         {
-            Obstacle = exception.Message; // a restored group has yet to learn the current slots
+            Obstacle = exception.Message; // a restored group still reports outdated slots
             return null;
         }
     }
@@ -69,10 +70,10 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     private List<BackedUpGroup>? AssignSlots(ShardGroup[] all)
     {
         SlotPlan plan = new(all);
-        int[] taken = [.. plan.Unfinished.SelectMany(batch => batch.Slots)];
+        int[] inTransit = [.. plan.Unfinished.SelectMany(batch => batch.Slots)];
         foreach ((int number, ShardGroup group) in all.Index())
         {
-            if (plan.SlotsOf(number).Except(taken).Any(slot => group.RangeOf(slot, SlotRole.Migrating).IsValid))
+            if (plan.SlotsOf(number).Except(inTransit).Any(slot => group.RangeOf(slot, SlotRole.Migrating).IsValid))
             {
                 Obstacle = $"slots of group {group.Id[..8]} are migrating to a group that does not reply, and may "
                     + "have some of their keys: start it, or take them back with reshard --back";
@@ -87,7 +88,8 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     }
 
     /// <summary>
-    /// Requests the pause from all groups, even after a busy one; otherwise they might never be paused together.
+    /// Requests the pause from every group; null if any is still busy. A busy group does not end the loop, or the
+    /// groups might never be paused together.
     /// </summary>
     private List<(string Mark, ShardGroup Group)>? HoldAll()
     {
@@ -105,12 +107,12 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         }
 
         // Release 0.1.0 cannot pause, but reports its slots in the same form.
-        bool holds = !reply.IsError;
-        reply = holds ? reply : leader.Call("RAFT.SHARDGROUP", "STATE");
+        bool isPaused = !reply.IsError;
+        reply = isPaused ? reply : leader.Call("RAFT.SHARDGROUP", "STATE");
         if (reply.IsError || reply.Items is not [var mark, var own, ..] || ShardGroup.Parse(own) is not { } group)
             throw new NodeRefusalException(leader.Address, reply.IsError ? reply.Text : $"{reply}");
 
-        if (holds || group.Ranges.All(range => range.Role != SlotRole.Migrating))
+        if (isPaused || group.Ranges.All(range => range.Role != SlotRole.Migrating))
             return (mark.Text, group);
 
         Obstacle = "slots are migrating: try again when reshard has finished";

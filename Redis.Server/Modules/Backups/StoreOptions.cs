@@ -20,7 +20,9 @@ internal static class StoreOptions
     /// <summary>Parses a comma-separated list of host:port.</summary>
     public static IReadOnlyList<string> Addresses(string text) => [.. text.Split(',').Select(SubcommandSyntax.Address)];
 
-    /// <summary>Sets a handler that a signal cancels, and whose failures become a message and an exit code.</summary>
+    /// <summary>
+    /// Sets the subcommand's handler. A signal cancels the handler, and its failures become a message and an exit code.
+    /// </summary>
     public static void HandleStoreCommand(
         this SubcommandSyntax syntax, string command, Action<ToolContext, CancellationToken> run) =>
         syntax.Handle(context => context.RunUntilSignal(stop =>

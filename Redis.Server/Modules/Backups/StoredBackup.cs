@@ -3,7 +3,10 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>A backup in a store. Its contents are read on demand, and the results are cached.</summary>
 /// <param name="store">The store.</param>
 /// <param name="name">The backup's name.</param>
-/// <param name="isMarked">Whether the store has its <see cref="BackupName.Unfinished"/> marker.</param>
+/// <param name="isMarked">
+/// Whether the store has a marker file for it: an empty file with the suffix <see cref="BackupName.Unfinished"/>, which
+/// exists during an upload.
+/// </param>
 internal sealed class StoredBackup(IBackupStore store, string name, bool isMarked)
 {
     private BackupSummary? _summary;
@@ -51,8 +54,8 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
     public bool IsUnfinished => isMarked && !Verify() && IsDamaged;
 
     /// <summary>
-    /// Whether it was written completely. That takes a full read only where a killed process may have truncated it:
-    /// beside a marker, or from a release that wrote no markers.
+    /// Whether the backup was written completely. The whole file is read only if a killed process may have truncated
+    /// it: if its marker file still exists, or if it is from a release that wrote no marker files.
     /// </summary>
     public bool IsComplete => store.IsAtomic ? Summary is not null : (!isMarked && NamedGroup is not null) || Verify();
 

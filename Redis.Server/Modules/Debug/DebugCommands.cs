@@ -18,7 +18,7 @@ internal static class DebugCommands
     private const string NoClusterBus = "nodes do not talk over Redis Cluster's bus";
     private const string NoAllocator = "memory is the .NET runtime's, not jemalloc's";
 
-    // Redis tries ten million, which would block all other clients for seconds.
+    // The iterations of STRINGMATCH-TEST. Redis runs ten million, which would block all other clients for seconds.
     private const int RandomMatches = 100_000;
 
     private static readonly byte[] Accepted = "OK"u8.ToArray();

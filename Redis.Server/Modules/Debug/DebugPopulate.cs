@@ -88,17 +88,18 @@ internal sealed class DebugPopulate
         return value;
     }
 
+    /// <summary>Proposes the next entry once the previous one is committed, or replies when done or failed.</summary>
     private void Continue(ProposalFate fate)
     {
-        IApplyLoop application = _client.Services.Host.ApplyLoop;
+        IApplyLoop applyLoop = _client.Services.Host.ApplyLoop;
         if (fate == ProposalFate.Committed && _next == _count)
         {
-            application.Complete(_client.Requests, reply => reply.Ok());
+            applyLoop.Complete(_client.Requests, reply => reply.Ok());
         }
         else if (fate != ProposalFate.Committed
             || !_client.Services.Host.Consensus.ProposeAsLeader(NextEntry(), Continue))
         {
-            application.Complete(_client.Requests, reply => reply.Error(Errors.NotCommitted));
+            applyLoop.Complete(_client.Requests, reply => reply.Error(Errors.NotCommitted));
         }
     }
 

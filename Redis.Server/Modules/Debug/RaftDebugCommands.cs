@@ -26,7 +26,8 @@ internal static class RaftDebugCommands
     [
         new LocalCommand("raft.debug", -2, Flags, AclCategories.None, Debug)
         {
-            // EXEC nests an arbitrary command, which may contain a password, and may be mistyped.
+            // The arguments of EXEC are an arbitrary command, which may contain a password. The word EXEC may be
+            // mistyped, so the arguments of other subcommands are redacted too.
             IsSecret = static (args, index) => index > 2 && !args.Is(1, "nodecfg"u8),
         },
     ];

@@ -34,7 +34,7 @@ internal static class AlertRules
     public const string Critical = "critical";
     public const string Warning = "warning";
 
-    // Thresholds that the expressions share with the page's own evaluation.
+    // Thresholds that both the PromQL expressions and the cluster page's AlertEvaluator use.
     public const int MaxSilenceSeconds = 10;
     public const long MinFreeDiskBytes = 1_000_000_000;
     public const int MaxArchiveOverdueSeconds = 30;

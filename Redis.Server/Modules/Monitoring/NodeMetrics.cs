@@ -10,7 +10,7 @@ namespace Redis.Server.Modules.Monitoring;
 /// </summary>
 internal static class NodeMetrics
 {
-    // Seconds, from an SSD's write cache to a disk that is too slow for a leader.
+    // Bucket bounds in seconds. They range from an SSD with a write cache to a disk that is too slow for a leader.
     private static readonly double[] FsyncBuckets =
         [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 
@@ -144,7 +144,7 @@ internal static class NodeMetrics
             () => services.Access.Warning.Length > 0 ? 1 : 0);
         metrics.Meter.CreateObservableGauge("tls.certificate.left.seconds",
             () => services.Tls.CertificateExpiries.Select(
-                term => Labeled((term.ExpiresAt - DateTime.UtcNow).TotalSeconds, "option", term.Option)),
+                expiry => Labeled((expiry.ExpiresAt - DateTime.UtcNow).TotalSeconds, "option", expiry.Option)),
             "s", "Seconds until a certificate of this node, or one in its chain, expires");
         metrics.Counter("redis.keys.expired", "Keys removed by expiry", () => services.Databases.ExpiredKeys);
     }

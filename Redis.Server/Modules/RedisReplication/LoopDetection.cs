@@ -14,7 +14,9 @@ internal static class LoopDetection
 
     /// <summary>Builds the REPLCONF request.</summary>
     /// <param name="clusterId">The sender's cluster id.</param>
-    /// <param name="replicationId">The replication id of the sender's own feed; empty if it has none.</param>
+    /// <param name="replicationId">
+    /// The replication id of the stream that the sender offers to its own replicas; empty if it has none.
+    /// </param>
     public static IReadOnlyList<string> Request(string clusterId, string replicationId) =>
         ["REPLCONF", ByteText.Decode(Option), $"{clusterId}:{replicationId}"];
 

@@ -10,7 +10,7 @@ internal sealed class ReplicationInput(Transport transport)
 
     private readonly TransportReader _input = transport.Reader;
 
-    /// <summary>When data last arrived (<see cref="Environment.TickCount64"/>). Any thread.</summary>
+    /// <summary>When data last arrived (<see cref="Environment.TickCount64"/>). Thread-safe.</summary>
     public long LastReceivedAt { get; private set; } = Environment.TickCount64;
 
     public ReadOnlyMemory<byte> Unread => _input.Unread;

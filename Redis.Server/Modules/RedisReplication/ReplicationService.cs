@@ -109,7 +109,9 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         _replicas.Dispose();
     }
 
-    /// <summary>RAFT.NODE REPLICAS: a follower that has replicas asks the leader to keep the feed running.</summary>
+    /// <summary>
+    /// RAFT.NODE REPLICAS: a follower that has replicas asks the leader to keep producing the replication stream.
+    /// </summary>
     private bool RenewFeed(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (_consensus.RefusalUnlessLeader() is { } refusal)

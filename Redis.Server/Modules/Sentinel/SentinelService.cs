@@ -40,14 +40,20 @@ internal sealed class SentinelService : IModuleService
     {
     }
 
-    /// <summary>The clients of a sharded cluster follow MOVED, and stay connected.</summary>
+    /// <summary>
+    /// Closes the connection of a client that got MOVED, unless the cluster is sharded, because cluster clients follow
+    /// MOVED, or followers forward requests.
+    /// </summary>
     private void OnMoved(ClientConnection client)
     {
         if (!_services.Options.Raft.FollowerProxy && _services.Topology is null)
             client.Local.CloseWhenIdle();
     }
 
-    /// <summary>Subscribers, operators and connections to the Sentinel port do not depend on the leader.</summary>
+    /// <summary>
+    /// Disconnects the clients of a deposed leader. Subscribers, operators and connections to the Sentinel port stay
+    /// connected, because they do not depend on the leader.
+    /// </summary>
     private void DisconnectClients()
     {
         foreach (ClientConnection client in _services.Clients.All)

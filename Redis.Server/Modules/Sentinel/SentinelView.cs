@@ -5,8 +5,8 @@ namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
 /// The cluster as a Redis Sentinel would describe it. The leader is the master; during an election the previous leader
-/// is, and it is reported as down. No monitoring processes are needed, because each node knows the leader. Apply thread
-/// only.
+/// is reported as the master, and as down. No monitoring processes are needed, because each node knows the leader.
+/// Apply thread only.
 /// </summary>
 internal sealed class SentinelView(
     IConsensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels)
@@ -17,7 +17,7 @@ internal sealed class SentinelView(
     // Without sentinel-name any name is accepted, and events are published under each name that a client has used.
     private readonly List<string> _names = [DefaultName];
     private Raft.Core.Member? _master;
-    private int _lastLeader; // a node that has just joined knows the leader's id before the members
+    private int _lastLeader; // a node that has just joined learns the leader's id before it learns the membership
     private bool _isDown;
 
     /// <summary>The pub/sub channels of sentinel-port.</summary>

@@ -3,7 +3,9 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Describes and prunes the log archive in a store, by the names of its files.</summary>
 internal static class ArchiveCatalog
 {
-    /// <summary>For each group, a line for each base and each continuous range of entries, and for each gap.</summary>
+    /// <summary>
+    /// Describes each group's archive: one line per base snapshot, per continuous range of entries, and per gap.
+    /// </summary>
     public static IEnumerable<string> Lines(IEnumerable<ArchiveName> files)
     {
         foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group)
@@ -41,7 +43,7 @@ internal static class ArchiveCatalog
 
     /// <summary>The files of a cluster that its oldest retained backup makes unnecessary.</summary>
     /// <param name="files">The archive of all clusters.</param>
-    /// <param name="oldest">The log position of each group in that backup, by short id.</param>
+    /// <param name="oldest">The log position of each group in the oldest retained backup, by short group id.</param>
     /// <param name="removed">Groups that are no longer part of the cluster.</param>
     public static IEnumerable<ArchiveName> Obsolete(
         IEnumerable<ArchiveName> files, IReadOnlyDictionary<string, LogPoint> oldest, IReadOnlySet<string> removed)
@@ -49,7 +51,7 @@ internal static class ArchiveCatalog
         long time = oldest.Values.Min(point => point.Time);
         foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group))
         {
-            // The newest file stays: it shows a new leader that the archive can be continued.
+            // Keep the newest file. A new leader looks for it, and would otherwise start the archive from scratch.
             long newest = group.Max(file => file.Last);
             bool isInBackup = oldest.TryGetValue(group.Key, out LogPoint point);
             foreach (ArchiveName file in group)

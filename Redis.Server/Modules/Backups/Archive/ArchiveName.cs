@@ -4,16 +4,17 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// The name of a file in the log archive: <c>archive-GROUP-FIRST-LAST-FROM-TO-TERM.log</c> for a segment, and
-/// <c>.rdb</c> for a base snapshot. Restores and retention are planned from a listing alone.
+/// <c>.rdb</c> for a base, which is a snapshot that a replay can start from. The names say enough to plan restores and
+/// retention without reading the files.
 /// </summary>
-/// <param name="Group">The group's short id.</param>
+/// <param name="Group">The first characters of the group's id.</param>
 /// <param name="First">The index of the first entry; for a base, the same as <paramref name="Last"/>.</param>
 /// <param name="Last">The index of the last entry.</param>
 /// <param name="From">The timestamp of the first entry.</param>
 /// <param name="To">The timestamp of the last entry.</param>
 /// <param name="Term">
-/// The term of the leader that wrote the file. A deposed leader may still be uploading, and must never overwrite or
-/// delete a file of its successor.
+/// The term of the leader that wrote the file. It keeps the names of different leaders distinct: a deposed leader may
+/// still be uploading, and must never overwrite or delete a file of its successor.
 /// </param>
 /// <param name="IsBase">Whether the file is a snapshot.</param>
 internal sealed record ArchiveName(string Group, long First, long Last, long From, long To, long Term, bool IsBase)

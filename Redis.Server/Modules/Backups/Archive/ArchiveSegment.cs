@@ -8,9 +8,9 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Consecutive committed entries of one group, as they are stored in the archive.</summary>
 /// <remarks>
 /// Layout: "RAFTARCH", the format (1 byte), the group's id (length-prefixed), and the term, index and timestamp of the
-/// preceding entry (8 bytes each, little-endian). For each entry follow its type (1 byte), the increase of term and
-/// timestamp and the payload's length (7-bit encoded), and the payload. The file ends with the SHA-256 of all bytes
-/// before it.
+/// preceding entry (8 bytes each, little-endian). Then, for each entry: its type (1 byte); the term delta, the
+/// timestamp delta and the payload length (each 7-bit encoded); and the payload. The file ends with the SHA-256 of all
+/// bytes before it.
 /// </remarks>
 internal sealed class ArchiveSegment : IDisposable
 {
@@ -118,6 +118,8 @@ internal sealed class ArchiveSegment : IDisposable
 /// <summary>Consecutive entries of a group's log.</summary>
 /// <param name="GroupId">The group's full id.</param>
 /// <param name="Previous">The entry before the first.</param>
-/// <param name="PreviousTime">Its timestamp; null for a node's log, which does not record it.</param>
+/// <param name="PreviousTime">
+/// The timestamp of the entry before the first; null for a node's log, which does not record it.
+/// </param>
 /// <param name="Entries">The entries, decoded on demand.</param>
 internal sealed record LogExcerpt(string GroupId, EntryId Previous, long? PreviousTime, IEnumerable<LogEntry> Entries);

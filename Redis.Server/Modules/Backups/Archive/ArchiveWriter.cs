@@ -4,9 +4,9 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>Appends to one group's archive on behalf of the leader of one term.</summary>
 /// <remarks>
-/// Every file is read back and verified before <see cref="Position"/> advances. A killed writer can therefore leave a
-/// truncated file only among entries that its successor archives again. A small segment is superseded by the next one,
-/// which repeats its entries, so that a quiet cluster does not produce thousands of files a day.
+/// Every file is read back and verified before <see cref="Position"/> advances. If the writer is killed, a truncated
+/// file can therefore hold only entries that the next leader archives again. A small segment is superseded by the next
+/// one, which repeats its entries, so that a quiet cluster does not produce thousands of files a day.
 /// </remarks>
 internal sealed class ArchiveWriter(
     IBackupStore store, string groupId, long term, LogPoint start, CancellationToken stop) : IDisposable
@@ -51,7 +51,7 @@ internal sealed class ArchiveWriter(
         return true;
     }
 
-    /// <summary>Stores a snapshot as a base, and continues after its last entry.</summary>
+    /// <summary>Stores a snapshot that replays can start from, and continues after the snapshot's last entry.</summary>
     /// <exception cref="IOException">The store has failed.</exception>
     /// <exception cref="InvalidDataException">The snapshot or the stored copy is corrupt.</exception>
     public void WriteBase(Stream snapshot, LogPoint last)

@@ -11,13 +11,15 @@ namespace Redis.Server.Modules.Backups;
 /// <remarks>
 /// <para>
 /// After each upload the leader commits a checkpoint (<see cref="ArchiveState"/>). Every node keeps the entries after
-/// the checkpoint when it compacts its log, so a new leader continues without a gap. A checkpoint also precedes each
-/// periodic upload: its timestamp proves that an idle group had no write until then.
+/// the checkpoint when it compacts its log, so a new leader continues without a gap. The leader also commits a
+/// checkpoint before each periodic upload. The timestamp of that entry proves to a restore that the archive is complete
+/// up to that time, even if the group was idle.
 /// </para>
 /// <para>
-/// Retention is bounded (<see cref="SnapshotManager.RetainAfter"/>), so a slow or failed store never fills the disk. If
-/// entries were discarded before they were archived, the leader reports a gap and stores its latest snapshot as a new
-/// base. Only the moments inside the gap cannot be restored.
+/// The amount of log that is kept for the archive is bounded (<see cref="SnapshotManager.RetainAfter"/>), so a slow or
+/// failed store never fills the disk. If entries were discarded before they were archived, the leader reports a gap and
+/// stores its latest snapshot as a new base, from which later replays start. Only the moments inside the gap cannot be
+/// restored.
 /// </para>
 /// </remarks>
 internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDisposable
@@ -27,9 +29,13 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
 
     private const long MaxBacklogBytes = 8 << 20;
 
-    /// <summary>A store that cannot keep up would otherwise be flooded with snapshots.</summary>
+    /// <summary>
+    /// The minimum number of upload intervals between two base snapshots. Without it, a store that cannot keep up would
+    /// be flooded with snapshots.
+    /// </summary>
     private const int IntervalsBetweenBases = 10;
 
+    /// <summary>How long the archive may be overdue before <see cref="Warning"/> reports it.</summary>
     private const double LateSeconds = 30;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
@@ -46,18 +52,19 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     private long _enabledAt;
     private long? _failureLoggedAt;
 
-    // The leader's own position, which a checkpoint only follows; -1 on other nodes.
+    // On the leader, the index of the last entry that the writer has copied, which may be ahead of the committed
+    // checkpoint. -1 on other nodes.
     private long _retainAfter = -1;
 
-    /// <summary>Seconds by which the archive lags more than backup-archive-every allows. Any thread.</summary>
+    /// <summary>Seconds by which the archive lags more than backup-archive-every allows. Thread-safe.</summary>
     public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((services.Host.Time
         - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt))) / 1000.0) - Interval.TotalSeconds);
 
-    /// <summary>Whether a gap has ended within the last day. Any thread.</summary>
+    /// <summary>Whether a gap has ended within the last day. Thread-safe.</summary>
     public bool HasRecentGap =>
         _state.Current.GapTo is > 0 and long end && services.Host.Time - end < TimeSpan.MillisecondsPerDay;
 
-    /// <summary>The text that <c>status</c> shows, or null. Any thread.</summary>
+    /// <summary>The text that <c>status</c> shows, or null. Thread-safe.</summary>
     public string? Warning =>
         OverdueSeconds > LateSeconds ? $"the log archive is {OverdueSeconds:0} s overdue; the leader's log says why"
         : HasRecentGap && _state.Current is var state
@@ -95,7 +102,8 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     }
 
     /// <summary>
-    /// Kills a storage program that is running. The event stays usable, because leadership may still change.
+    /// Stops the thread, and kills a storage program that is running. <c>_wake</c> is not disposed, because a later
+    /// change of leader still calls <see cref="Wake"/>.
     /// </summary>
     public void Dispose()
     {
@@ -193,8 +201,9 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     }
 
     /// <summary>
-    /// The checkpoint, unless the store lacks it because backup-to has changed or is not shared. Then the archive
-    /// begins again with the first entry, or with a base if the log no longer has that.
+    /// Returns the entry after which archiving continues, normally the checkpoint. The store may not reach the
+    /// checkpoint, because backup-to has changed or differs between nodes. Then archiving restarts at the first entry,
+    /// or with a base snapshot if that entry has been compacted.
     /// </summary>
     private LogPoint FindStart(IBackupStore store)
     {
@@ -256,7 +265,10 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         CommitCheckpoint(last, isAfterGap: before.Index > 0);
     }
 
-    /// <summary>A checkpoint that is lost only makes the next leader archive some entries twice.</summary>
+    /// <summary>
+    /// Proposes a checkpoint and waits for it. A failure is ignored: it only makes the next leader archive some entries
+    /// twice.
+    /// </summary>
     private void CommitCheckpoint(LogPoint last, bool isAfterGap)
     {
         string[] position = [.. new[] { last.Id.Term, last.Index, last.Time }

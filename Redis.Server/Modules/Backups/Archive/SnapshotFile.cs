@@ -35,7 +35,8 @@ internal static class SnapshotFile
             to.Write(buffer, 0, count);
         }
 
-        // The CRC of a message followed by its own CRC is zero. So is that of an empty or zero-filled file.
+        // The CRC of a message followed by its own CRC is zero. The CRC of an empty or zero-filled file is zero too, so
+        // such a file is rejected separately.
         if (residue != 0 || !hasContent)
             throw new InvalidDataException("it is damaged: its checksum does not match");
     }

@@ -5,8 +5,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The snapshot and the log in a node's data directory, as a source for a replay. Opening a log repairs its tail, so
-/// this works on a copy, and neither locks nor changes the directory.
+/// The snapshot and the log in a node's data directory, as a source for a replay. Opening a log may truncate a torn
+/// tail, so this class works on a copy of the log, and neither locks nor changes the directory.
 /// </summary>
 internal sealed class DirectoryHistory : IHistorySource
 {
@@ -26,7 +26,8 @@ internal sealed class DirectoryHistory : IHistorySource
         (_path, _stop) = (path, stop);
         try
         {
-            // Opened first, because a running node may replace it with one that is too new.
+            // Open the snapshot before copying the log. A running node may replace the snapshot meanwhile with one that
+            // is newer than the copied log.
             string snapshot = Path.Combine(path, DirectoryCheck.FindSnapshot(path));
             _snapshot = File.Exists(snapshot)
                 ? new FileStream(

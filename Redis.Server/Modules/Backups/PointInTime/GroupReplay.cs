@@ -20,7 +20,9 @@ internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITo
 internal sealed class GroupReplay(
     History history, string group, RecoveryTarget target, ToolContext context, CancellationToken stop)
 {
-    /// <summary>How far, in log time, the search for a script's next answer goes.</summary>
+    /// <summary>
+    /// How far to search, by entry timestamps, for the next entry that a script before the target depends on.
+    /// </summary>
     private const long AnswerWindowMilliseconds = 10_000;
 
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(5);
@@ -61,7 +63,8 @@ internal sealed class GroupReplay(
 
     /// <summary>
     /// A script's outcome can depend on entries that follow it: the leader's replies to its node-local commands, and
-    /// SCRIPT KILL. Those of scripts before the target are appended, so that each script does what it did originally.
+    /// SCRIPT KILL. For scripts before the target, these entries are appended even though they lie after the target, so
+    /// that each script does what it did originally.
     /// </summary>
     private static void AppendScriptAnswers(ReplayNode node, IEnumerator<LogEntry> later, LogPoint last)
     {
@@ -80,7 +83,10 @@ internal sealed class GroupReplay(
         while (later.MoveNext() && later.Current.Time <= deadline);
     }
 
-    /// <summary>Copies the newest intact snapshot from which the listing shows a way to the target.</summary>
+    /// <summary>
+    /// Copies the newest intact snapshot after which, judging by the file names, the log reaches the target without a
+    /// gap.
+    /// </summary>
     private (string Name, string GroupId, LogPoint Last) FetchBase(string path)
     {
         foreach (ReplayBase found in history.FindBases(group, target))
@@ -111,8 +117,9 @@ internal sealed class GroupReplay(
     }
 
     /// <summary>
-    /// Whether a log that ends with this entry has everything up to the target. An archive must prove that. A node's
-    /// log simply ends when its group is idle.
+    /// Whether a log that ends with this entry has everything up to the target. An archive must reach the target,
+    /// because later entries may not have been uploaded. A node's log may end before a target time, because an idle
+    /// group appends nothing.
     /// </summary>
     private bool IsComplete(long index, long time, LogRange? end) =>
         target.IsReachedBy(index, time) || (!target.IsIndex && end is { IsNodeLog: true } && end.Last == index

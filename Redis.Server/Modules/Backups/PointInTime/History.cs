@@ -17,7 +17,9 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         .Concat(_ranges.Where(range => range.Group == group && range.First == 1 && target.Includes(1, range.From))
             .Take(1).Select(_ => new ReplayBase("the empty state", 0, 0, null)));
 
-    /// <summary>The last range that follows an index without a gap, judged by the listing alone.</summary>
+    /// <summary>
+    /// The last range that can be reached from an index without a gap, judged by the listing without reading any file.
+    /// </summary>
     public LogRange? FindEnd(string group, long index)
     {
         LogRange? end = null;
@@ -71,7 +73,9 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         }
     }
 
-    /// <summary>Opens a range that has an entry. Archived entries are preferred, because they are committed.</summary>
+    /// <summary>
+    /// Opens a range that contains the given index. Archived entries are preferred, because they are committed.
+    /// </summary>
     private (LogRange Range, LogExcerpt Excerpt)? Open(
         string group, long index, HashSet<string> tried, List<string> problems)
     {
@@ -85,7 +89,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             }
             catch (Exception exception) when (exception is IOException or InvalidDataException)
             {
-                // A running leader replaces its newest segment with a longer one, which is no problem.
+                // A running leader may have replaced its newest segment with a longer one. List the ranges again, and
+                // report a problem only if this one still exists.
                 _ranges = [.. sources.SelectMany(source => source.ListRanges())];
                 if (_ranges.Exists(range => range.Name == next.Name))
                     problems.Add($"{next.Name}: {exception.Message}");

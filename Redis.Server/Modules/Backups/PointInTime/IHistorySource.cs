@@ -31,6 +31,6 @@ internal interface IHistorySource : IDisposable
     /// <exception cref="IOException">The place cannot be read.</exception>
     IEnumerable<LogRange> ListRanges();
 
-    /// <summary>Snapshots of a group that the target includes. Old ones may be omitted.</summary>
+    /// <summary>A group's snapshots that are not later than the target. Old ones may be omitted.</summary>
     IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target);
 }

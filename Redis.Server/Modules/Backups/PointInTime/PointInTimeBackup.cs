@@ -29,7 +29,7 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         if (target.IsIndex && cluster.Length == 0 && groups[0].Topology is { Groups.Count: > 1 })
             throw new IOException("each group has its own indexes: name the group with --cluster, or use --until");
 
-        // The other groups go to the same time. One without slots need not have a log.
+        // Replay the other groups to the same time. A group without slots is skipped if it has no history.
         RecoveryTarget sameTime = RecoveryTarget.Until(groups[0].Time);
         for (int i = 0; i < groups.Count; i++)
         {
@@ -54,7 +54,9 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         _scratch.Delete(recursive: true);
     }
 
-    /// <summary>The groups that the operator may mean. They must turn out to be one cluster.</summary>
+    /// <summary>
+    /// The groups that match the operator's arguments. <see cref="Build"/> fails unless they all belong to one cluster.
+    /// </summary>
     private static List<string> FindCandidates(
         History history, RecoveryTarget target, string cluster, Func<IEnumerable<string>> replacedGroups)
     {
@@ -63,7 +65,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         if (all.Count == 0)
             throw new IOException($"there is no archived log{(cluster.Length > 0 ? $" of cluster {cluster}" : "")}");
 
-        // A cluster that replaces a lost one archives its own log, which begins later.
+        // Prefer groups whose log begins before the target. That excludes a new cluster that replaces a lost one and
+        // already archives to the same store.
         List<string> existing = all.FindAll(group =>
             history.Ranges.Any(range => range.Group == group && target.Includes(range.First, range.From)));
         List<string> candidates = existing.Count > 0 ? existing : all;
@@ -80,8 +83,9 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         new($"there are logs of several groups: {string.Join(", ", groups)}. Choose with --cluster");
 
     /// <summary>
-    /// Each group is cut by its own leader's clock. If a slot was changing its group, its keys could be in both or in
-    /// neither, so such a moment is refused.
+    /// Builds the manifest's list of groups. Each group's replay ends by the clock of its own leader, so the groups do
+    /// not stop at exactly the same moment. The keys of a migrating slot could then be in both groups or in neither, so
+    /// a target during a migration is refused.
     /// </summary>
     private static List<BackedUpGroup> Describe(List<ReplayedGroup> groups)
     {

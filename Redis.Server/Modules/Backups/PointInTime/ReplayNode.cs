@@ -103,7 +103,8 @@ internal sealed class ReplayNode : IDisposable
     }
 
     /// <summary>
-    /// Gives up if nothing is applied, because a script may be waiting for an entry that was not sent yet.
+    /// Waits until an index is applied. Returns early if applying stalls, because a script may be waiting for an entry
+    /// that has not been sent yet.
     /// </summary>
     private void WaitForApply(long index)
     {

@@ -3,7 +3,7 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>The log archive and the backups in a store, as a source for a replay.</summary>
 internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) : IHistorySource
 {
-    /// <summary>The newest suitable backup, and a fallback in case that is damaged.</summary>
+    /// <summary>Two are offered: the newest suitable backup, and a fallback in case the newest is damaged.</summary>
     private const int BackupsToOffer = 2;
 
     private readonly Dictionary<string, StoredBackup> _backups = [];
@@ -35,7 +35,8 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             if (!_backups.TryGetValue(name, out StoredBackup? backup))
                 _backups[name] = backup = new StoredBackup(store, name, isMarked: false);
 
-            // The manifest is at the beginning, but finding a group's position may mean downloading the others.
+            // Check the manifest first, which is cheap to read. Reading a group's log position may mean downloading the
+            // files of all groups before it.
             if (backup.Summary?.Contents is { } contents && contents.Groups.Any(saved => saved.ShortId == group)
                 && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime
                 && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))

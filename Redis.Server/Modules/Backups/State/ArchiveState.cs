@@ -36,7 +36,10 @@ internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
         }
     }
 
-    /// <summary>A cluster that was bootstrapped from another one's snapshot must not inherit its checkpoint.</summary>
+    /// <summary>
+    /// A cluster that was bootstrapped from another cluster's snapshot must not inherit that cluster's checkpoint. A
+    /// checkpoint that is not before the current entry can only be inherited, so it is discarded.
+    /// </summary>
     public void OnTermBegan()
     {
         if (_current.Last.Index >= context.Entry.Index)

@@ -3,8 +3,9 @@ using System.Text;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The groups whose backups this one was restored from, the latest first. Its own backups carry them, so that
-/// "restore" can tell the successor of a lost cluster from a stranger. Part of the replicated state.
+/// The ids of the groups whose backups this group was restored from, the latest first. This group's backups include the
+/// ids, so that "restore" can tell the successor of a lost cluster from an unrelated cluster. Part of the replicated
+/// state.
 /// </summary>
 internal sealed class BackupOrigins(CommandContext context) : ISnapshotPart
 {

@@ -14,8 +14,8 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     // The holder renews the lease every few seconds.
     private const long LeaseMilliseconds = 15_000;
 
-    // Other nodes wait for this fraction of the interval longer than the node that took the last backup. So all backups
-    // end up in one directory, even if it is not shared.
+    // The node that took the last backup gets a head start of the interval divided by this number. So the same node
+    // normally takes all backups, and they end up in one directory even if the nodes do not share it.
     private const int TakeoverDivisor = 10;
 
     private string _node = "";
@@ -23,7 +23,7 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     private long _renewedAt;
     private long _lastAt;
 
-    /// <summary>The cluster time of the last backup, in milliseconds; 0 if none is known. Any thread.</summary>
+    /// <summary>The cluster time of the last backup, in milliseconds; 0 if none is known. Thread-safe.</summary>
     public long LastAt => Volatile.Read(ref _lastAt);
 
     /// <summary>Acquires or renews the lease; false if no backup is due, or another node holds it.</summary>

@@ -26,10 +26,10 @@ internal sealed class Restoring(CommandContext context)
     private volatile RestoreProgress _progress = new(0, 0);
     private long _completedId;
 
-    /// <summary>Whether a restore is in progress, during which clients cannot write. Any thread.</summary>
+    /// <summary>Whether a restore is in progress, during which clients cannot write. Thread-safe.</summary>
     public bool IsOn => Volatile.Read(ref _copy) is { } copy && copy == context.Replacement.Copy;
 
-    /// <summary>Null unless a restore is in progress. Any thread.</summary>
+    /// <summary>Null unless a restore is in progress. Thread-safe.</summary>
     public RestoreProgress? Progress => IsOn ? _progress : null;
 
     /// <summary>Raised when a restore starts.</summary>
@@ -38,7 +38,9 @@ internal sealed class Restoring(CommandContext context)
     /// <summary>Raised when a restore ends, with whether the backup has replaced the data.</summary>
     public event Action<bool>? Ended;
 
-    /// <summary>Starts a restore, which replaces an unfinished one. Returns its id, or 0 with an error.</summary>
+    /// <summary>
+    /// Starts a restore, and discards any unfinished earlier restore. Returns its id, or 0 with an error.
+    /// </summary>
     /// <param name="replaces">Whether existing keys may be deleted.</param>
     /// <param name="error">The error reply if it cannot start.</param>
     public long Begin(bool replaces, out string error)

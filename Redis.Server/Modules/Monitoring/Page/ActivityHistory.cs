@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>A node's client traffic in one interval. The member names are part of the JSON report.</summary>
+/// <summary>A node's client traffic in one interval. The property names are part of the JSON report.</summary>
 /// <param name="Requests">Requests answered per second.</param>
 /// <param name="Median">The p50 reply latency in microseconds; 0 without a sample.</param>
 /// <param name="Slow">The p99 reply latency in microseconds.</param>

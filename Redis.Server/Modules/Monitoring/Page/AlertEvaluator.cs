@@ -89,7 +89,7 @@ internal static class AlertEvaluator
 
     private static string Number(long number) => number.ToString(CultureInfo.InvariantCulture);
 
-    /// <summary>"6.52 G": the template appends the B.</summary>
+    /// <summary>Formats a size as "6.52 G". The alert's summary template appends the "B".</summary>
     private static string Size(long bytes) =>
         bytes < 1024 ? $"{Number(bytes)} " : InfoText.Human(bytes).Insert(InfoText.Human(bytes).Length - 1, " ");
 

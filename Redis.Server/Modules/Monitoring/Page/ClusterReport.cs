@@ -6,7 +6,9 @@ namespace Redis.Server.Modules.Monitoring;
 /// <summary>A member of the group, with its latest report.</summary>
 /// <param name="Id">The node id.</param>
 /// <param name="Address">Its host:port.</param>
-/// <param name="Role">voter, learner, or joining (a voter once it has caught up).</param>
+/// <param name="Role">
+/// "voter", "learner", or "joining" for a member that will become a voter once it has caught up.
+/// </param>
 /// <param name="Trouble">Why there is no current report; empty if there is one.</param>
 /// <param name="Age">Seconds since the latest report.</param>
 /// <param name="ClockAhead">Seconds by which its clock is ahead of this node's.</param>
@@ -15,7 +17,9 @@ namespace Redis.Server.Modules.Monitoring;
 internal sealed record MemberReport(int Id, string Address, string Role, string Trouble, double Age, double ClockAhead,
     NodeReport? Latest, FollowerReport? Lag);
 
-/// <summary>An inclusive range of slots, and whether it is migrating.</summary>
+/// <summary>
+/// An inclusive range of slots. <c>Moves</c> is true while the range is migrating; page.js reads it by that name.
+/// </summary>
 internal sealed record SlotReport(int First, int Last, bool Moves);
 
 /// <summary>A shard group.</summary>
@@ -80,7 +84,7 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
 
     /// <summary>
     /// The leader named by the report with the highest term. A leader that is too busy to report still counts, because
-    /// its followers name it; one that is disconnected does not.
+    /// its followers name it; a leader that this node cannot reach does not count.
     /// </summary>
     private static int LeaderOf(IReadOnlyList<MemberReport> members)
     {

@@ -6,7 +6,9 @@ namespace Redis.Server.Modules.Monitoring;
 /// <summary>The leader's view of a follower.</summary>
 /// <param name="Id">The node id.</param>
 /// <param name="LagEntries">Entries that it has not acknowledged.</param>
-/// <param name="LagSeconds">How much older its last acknowledged entry is than the leader's; null if unknown.</param>
+/// <param name="LagSeconds">
+/// How much older its last acknowledged entry is than the leader's last entry; null if unknown.
+/// </param>
 /// <param name="Silence">Seconds since its last message.</param>
 internal sealed record FollowerReport(int Id, long LagEntries, double? LagSeconds, double Silence);
 
@@ -15,7 +17,7 @@ internal sealed record CertificateReport(string Option, double SecondsLeft);
 
 /// <summary>
 /// A node's contribution to the <see cref="ClusterReport"/>. Nodes of different releases exchange it as JSON, so
-/// members must not be renamed or removed, and new ones must be optional.
+/// properties must not be renamed or removed, and new properties must be optional.
 /// </summary>
 internal sealed record NodeReport
 {
@@ -30,6 +32,7 @@ internal sealed record NodeReport
 
     public required long Uptime { get; init; }
 
+    /// <summary>Whether the node is the leader.</summary>
     public required bool Leads { get; init; }
 
     /// <summary>The reply to RAFT.HEALTH.</summary>
@@ -74,7 +77,9 @@ internal sealed record NodeReport
     /// <summary>Seconds since the latest snapshot.</summary>
     public required double SnapshotAge { get; init; }
 
-    /// <summary>Seconds since the last backup or since startup; negative if none was made or is scheduled.</summary>
+    /// <summary>
+    /// Seconds since the last backup or since startup; negative if there was no backup and none is scheduled.
+    /// </summary>
     public required double BackupAge { get; init; }
 
     /// <summary>backup-every, in seconds.</summary>
@@ -168,8 +173,8 @@ internal sealed record NodeReport
             ArchiveOverdue = metrics.Read("raft.archive.overdue.seconds") ?? 0,
             HasArchiveGap = metrics.Read("raft.archive.recent.gap") > 0,
             IsRestoring = metrics.Read("raft.restore.unfinished") > 0,
-            Certificates = [.. services.Tls.CertificateExpiries.Select(term =>
-                new CertificateReport(term.Option, (term.ExpiresAt - DateTime.UtcNow).TotalSeconds))],
+            Certificates = [.. services.Tls.CertificateExpiries.Select(expiry =>
+                new CertificateReport(expiry.Option, (expiry.ExpiresAt - DateTime.UtcNow).TotalSeconds))],
             PagePort = services.Options.Monitoring.MetricsPort,
             Now = new Activity(services.Sampler.Requests.PerSecond, p50, p99),
             History = history.Latest,

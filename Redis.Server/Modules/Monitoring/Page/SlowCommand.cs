@@ -10,8 +10,8 @@ internal sealed record SlowCommand(long Time, long Microseconds, string Name, st
     private const int MaxCount = 10;
 
     /// <summary>
-    /// Selects the latest commands of this node's own clients. The slow log also has replicated writes, which every
-    /// node would report, calls made by scripts, and RAFT.* commands.
+    /// Selects the latest commands of this node's own clients. It skips the writes of other nodes' clients, which every
+    /// node would report, as well as calls made by scripts and RAFT.* commands.
     /// </summary>
     public static IReadOnlyList<SlowCommand> LatestOf(IEnumerable<SlowLogEntry> entries, CommandTable table) =>
     [

@@ -6,12 +6,13 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Bootstraps a cluster from the append-only file of a Redis whose data directory this was. There may be an RDB file as
-/// well, and no file records whether appendonly was on, so the one that was written last is loaded.
+/// Bootstraps a cluster from the append-only file that a Redis has left in the data directory. There may be an RDB file
+/// as well, and no file records whether appendonly was on, so whichever was written last is loaded.
 /// </summary>
 internal sealed class AppendOnlyImport(ServerOptions options, CommandContext context, ILogger logger) : IInitialData
 {
-    // An RDB file that was modified longer than this after its own ctime field has lost its timestamp in a copy.
+    // An RDB file records when it was saved (ctime). If its modification time is later by more than this, the file was
+    // copied without preserving timestamps.
     private static readonly TimeSpan MaxSaveDuration = TimeSpan.FromHours(1);
 
     public bool Exists => Find() is not null;

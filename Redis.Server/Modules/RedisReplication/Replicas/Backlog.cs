@@ -20,7 +20,7 @@ internal sealed class Backlog
     /// <summary>The most bytes retained for a slow replica; 0 for no limit.</summary>
     public Func<long> MaxReaderLag { get; set; } = static () => 0;
 
-    /// <summary>The replication id; empty while there is no stream. Any thread.</summary>
+    /// <summary>The replication id; empty while there is no stream. Thread-safe.</summary>
     public string ReplicationId { get; private set; } = "";
 
     /// <summary>The oldest retained offset.</summary>
@@ -43,7 +43,7 @@ internal sealed class Backlog
         Publish();
     }
 
-    /// <summary>Appends bytes. Waiting readers wake at the next <see cref="Publish"/>.</summary>
+    /// <summary>Appends bytes. Waiting readers wake only at the next <see cref="Publish"/>.</summary>
     public void Append(ReadOnlySpan<byte> bytes)
     {
         lock (_lock)

@@ -3,9 +3,9 @@ using System.Globalization;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The replication id for a full sync with a <see cref="FullSyncSupplement"/>. It embeds the offset at which the
-/// supplement ends. Before that offset the replica's stream differs from the feed, so a replica that disconnects there
-/// must not get a partial resync.
+/// The replication id for a full sync in which extra commands follow the RDB file (<see cref="FullSyncSupplement"/>).
+/// The id embeds the offset at which these commands end. Before that offset the replica's stream differs from the
+/// shared replication stream (the feed), so a replica that disconnects there must not get a partial resync.
 /// </summary>
 internal static class DerivedReplicationId
 {

@@ -54,7 +54,7 @@ internal sealed class FullSyncSupplement : IKeyLoader
 
     public void Finish()
     {
-        Select(0); // the feed assumes database 0
+        Select(0); // the replication stream that follows assumes database 0
         Flush();
     }
 

@@ -11,9 +11,11 @@ namespace Redis.Server.Modules.RedisReplication;
 /// the command stream.
 /// </summary>
 /// <param name="client">The replica's connection.</param>
-/// <param name="replicas">The node's replicas and their feed.</param>
-/// <param name="replicationId">The replication id that it sent; null for SYNC, whose reply has none either.</param>
-/// <param name="offset">The offset that it has reached under that id.</param>
+/// <param name="replicas">The node's replicas and their replication stream.</param>
+/// <param name="replicationId">
+/// The replication id that the replica sent with PSYNC; null for SYNC, which uses no replication ids.
+/// </param>
+/// <param name="offset">The offset that the replica has reached under that id.</param>
 internal sealed class ReplicaConnection(ClientConnection client, Replicas replicas, string? replicationId, long offset)
 {
     private const int ChunkSize = 256 * 1024;
@@ -82,11 +84,11 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         if (resolvedId is not null)
             await replicas.WaitForOffsetAsync(resolvedId, offset, cancellation).ConfigureAwait(false);
 
-        BacklogReader? known = resolvedId is null ? null : backlog.Open(resolvedId, offset);
-        using (BacklogReader reader = known ?? backlog.Open(backlog.ReplicationId, backlog.End)
+        BacklogReader? resumed = resolvedId is null ? null : backlog.Open(resolvedId, offset);
+        using (BacklogReader reader = resumed ?? backlog.Open(backlog.ReplicationId, backlog.End)
             ?? throw new IOException("the feed has ended"))
         {
-            if (known is null)
+            if (resumed is null)
             {
                 await FullSyncAsync(transport, reader, cancellation).ConfigureAwait(false);
             }
@@ -176,7 +178,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             && await ParseAsync(() => FullSyncSupplement.IsNeeded(snapshot)).ConfigureAwait(false);
         if (replicationId is not null)
         {
-            // The supplement counts as part of the stream, so the announced offset is lower by its length.
+            // The supplement is the commands that follow the RDB file, for state that the file cannot hold. The replica
+            // counts them as part of the stream, so announce an offset that is lower by their length.
             long length = hasSupplement ? await ParseAsync(() => SendSupplement(_ => { })).ConfigureAwait(false) : 0;
             string id = length > 0
                 ? DerivedReplicationId.Of(position.ReplicationId, position.Offset) : position.ReplicationId;
@@ -204,7 +207,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             await transport.SendAsync(buffer.AsMemory(0, count)).ConfigureAwait(false);
     }
 
-    /// <summary>The converted file's length is not known in advance, so it ends with a random marker.</summary>
+    /// <summary>
+    /// Sends the snapshot in the format that includes hash field expiries. The converted file's length is not known in
+    /// advance, so the file ends with a random EOF marker.
+    /// </summary>
     private static async Task SendWithFieldTimesAsync(
         Transport transport, Stream snapshot, CancellationToken cancellation)
     {

@@ -25,7 +25,7 @@ internal enum CopyContent
     Nothing,
 }
 
-/// <summary>What an external replica has announced with REPLCONF, and its progress. Any thread.</summary>
+/// <summary>What an external replica has announced with REPLCONF, and its progress. Thread-safe.</summary>
 internal sealed class ReplicaDescription
 {
     /// <summary>The port that it listens on.</summary>

@@ -7,16 +7,17 @@ namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
 /// The replication stream for external replicas. It is a deterministic function of the log, so every node has the same
-/// replication id and offsets, and a replica can resume at any of them.
+/// replication id and offsets, and a replica can resume at any node.
 ///
-/// The feed runs on a lease, which a node with replicas renews through log entries, and costs nothing once that has
-/// expired. Apply thread only, except for the backlog.
+/// The stream (the feed) is produced only during a lease, which nodes that have replicas renew through log entries.
+/// Once the lease has expired, the feed costs nothing. Apply thread only, except for the backlog.
 /// </summary>
 internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-replica-feed";
 
-    // The supplement of a full sync takes the offsets just before the snapshot's, so offsets cannot start at 0.
+    // A full sync may send extra commands after the RDB file (FullSyncSupplement). They use the offsets just below the
+    // snapshot's offset, so offsets cannot start at 0.
     private const long FirstOffset = 1_000_000_000_000;
 
     private readonly OffsetIndex _offsets = new();

@@ -5,11 +5,12 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The external replicas of this node. While there are any, it has the leader renew the feed's lease.
+/// The external replicas of this node. The cluster produces the replication stream (the feed) only during a lease.
+/// While replicas are connected, this node asks the leader to renew that lease.
 /// </summary>
 internal sealed class Replicas : IDisposable
 {
-    // Each renewal also sends replicas a command. By default they disconnect after a minute without one.
+    // Each renewal also sends replicas a command. By default a replica disconnects after a minute of silence.
     private static readonly TimeSpan RenewalInterval = TimeSpan.FromSeconds(10);
 
     // How long the feed continues after the last renewal, so that replicas can reconnect with a partial resync.
@@ -57,7 +58,7 @@ internal sealed class Replicas : IDisposable
     /// <summary>Whether files for redis-cli --rdb include hash field expiries.</summary>
     public bool RdbIncludesFieldExpiries => _options.Replication.RdbIncludesFieldExpiries;
 
-    /// <summary>The connected replicas. Any thread.</summary>
+    /// <summary>The connected replicas. Thread-safe.</summary>
     public IReadOnlyList<ReplicaConnection> All => Volatile.Read(ref _all);
 
     /// <summary>Full syncs since startup.</summary>
@@ -138,7 +139,10 @@ internal sealed class Replicas : IDisposable
         return false;
     }
 
-    /// <summary>Waits until this node reaches the offset of a replica that comes from a node further ahead.</summary>
+    /// <summary>
+    /// Waits until this node's stream reaches a replica's offset. The replica may have been connected to a node that is
+    /// ahead of this one.
+    /// </summary>
     public async Task WaitForOffsetAsync(string replicationId, long offset, CancellationToken cancellation)
     {
         bool IsBehind() => Backlog.ReplicationId == replicationId && Backlog.End < offset;

@@ -3,8 +3,8 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Rewrites MSETEX, and SET with conditions such as IFEQ (Valkey 8.1, Redis 8.4), as plain SET. The source replicates
-/// them only if their condition held.
+/// Rewrites MSETEX, and SET with conditions such as IFEQ (Valkey 8.1, Redis 8.4), as plain SET. The condition can be
+/// dropped, because the upstream Redis replicates these commands only if it held.
 /// </summary>
 internal static class NewerCommandRewriter
 {

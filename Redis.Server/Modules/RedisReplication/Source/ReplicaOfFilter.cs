@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Screens REPLICAOF requests. Sentinels that monitor a Redis regard a cluster that has replicated from it as one of
-/// its replicas. They may promote the cluster, but must not point it at another master, which would replace its data.
-/// Runs on network threads.
+/// Screens REPLICAOF requests. If the cluster has replicated from a Redis, the Sentinels that monitor that Redis regard
+/// the cluster as one of its replicas. They may promote the cluster, but must not point it at another master, which
+/// would replace its data. Runs on network threads.
 /// </summary>
 internal sealed class ReplicaOfFilter(
     IConsensus consensus, NodeIdentity identity, NodeClient nodes, ServerOptions options, ILogger logger)

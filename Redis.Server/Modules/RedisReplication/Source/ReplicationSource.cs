@@ -3,7 +3,9 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>
 /// The upstream Redis that the cluster replicates from, and the progress so far. Part of the replicated state.
 /// </summary>
-/// <param name="Number">The log index of the REPLICAOF entry that selected the source.</param>
+/// <param name="Number">
+/// The log index of the REPLICAOF entry that selected the source. It identifies the source in later entries.
+/// </param>
 /// <param name="Host">The source's host name or address.</param>
 /// <param name="Port">The source's port.</param>
 internal sealed record ReplicationSource(long Number, string Host, int Port)

@@ -37,7 +37,9 @@ internal static class SourceCommandClassifier
         : NewerCommandRewriter.Has(args) ? SourceCommandKind.Newer
         : SourceCommandKind.Run;
 
-    /// <summary>Finds the command's row. Returns why this server cannot execute it, or null.</summary>
+    /// <summary>
+    /// Looks the command up in the command table. Returns why this server cannot execute it, or null.
+    /// </summary>
     public static string? Resolve(CommandContext context, CommandArgs args, int database, out Command? command)
     {
         command = context.Table.Lookup(args);

@@ -23,7 +23,7 @@ internal sealed class SourceCommands(CommandContext context)
             context.Options = options with { ProtoMaxBulkLen = Array.MaxLength, Databases = int.MaxValue };
         }
 
-        context.IsInTransaction = true; // blocking commands must not block: the source has served them
+        context.IsInTransaction = true; // keeps blocking commands from blocking: the source has served them
         context.Databases.SuspendExpiry();
         context.Replacement.IsApplyingUpstream = true;
         try
@@ -53,7 +53,7 @@ internal sealed class SourceCommands(CommandContext context)
             switch (SourceCommandClassifier.Of(args))
             {
                 case SourceCommandKind.Select:
-                    database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
+                    database = Numbers.TryParseInteger(args[1], out long selected) ? (int)selected : database;
                     break;
                 case SourceCommandKind.Run:
                     refusal = Run(args, database);

@@ -20,6 +20,8 @@ internal sealed class SourceConnector : IDisposable
     private readonly TransportDialer _dial;
     private readonly ILogger _logger;
     private CancellationTokenSource? _stop;
+
+    // The id of the source being replicated from, which is the log index of its REPLICAOF entry; 0 for none.
     private long _followed;
     private volatile SourceLink? _link;
 
@@ -36,13 +38,13 @@ internal sealed class SourceConnector : IDisposable
         context.SourceState.Changed += OnSourceChanged;
     }
 
-    /// <summary>The current link, or null. Any thread.</summary>
+    /// <summary>The current link, or null. Thread-safe.</summary>
     public SourceLink? Link => _link;
 
-    /// <summary>Keys loaded so far by the full sync in progress. Any thread.</summary>
+    /// <summary>Keys loaded so far by the full sync in progress. Thread-safe.</summary>
     public long CopiedKeys => _context.Replacement.Copy?.Keys ?? 0;
 
-    /// <summary>When the last link closed (<see cref="Environment.TickCount64"/>). Any thread.</summary>
+    /// <summary>When the last link closed (<see cref="Environment.TickCount64"/>). Thread-safe.</summary>
     public long DisconnectedAt { get; private set; } = Environment.TickCount64;
 
     public void Dispose() => Stop();

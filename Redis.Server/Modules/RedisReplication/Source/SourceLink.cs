@@ -18,9 +18,9 @@ internal enum SourceLinkState
 }
 
 /// <summary>
-/// The leader's connection to the upstream Redis, which sees an ordinary replica. It sends PSYNC and proposes what it
-/// receives as log entries. It acknowledges only offsets that the cluster has applied, so WAIT on the source means that
-/// a write is committed here.
+/// The leader's connection to the upstream Redis, to which the cluster looks like an ordinary replica. The link sends
+/// PSYNC and proposes what it receives as log entries. It acknowledges only offsets that the cluster has applied, so
+/// WAIT on the source means that a write is committed here.
 /// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
 internal sealed class SourceLink : IDisposable
@@ -28,7 +28,8 @@ internal sealed class SourceLink : IDisposable
     // The length of the marker that announces and ends an RDB file of unknown length.
     private const int MarkerLength = 40;
 
-    // The sum of both limits fits in one log entry. A longer transaction is split across entries.
+    // The sum of these two limits fits in one log entry. A transaction longer than the first limit is split across
+    // entries.
     private const int MaxTransactionLength = 64 << 20;
     private const int MaxCommandLength = 900 << 20;
 
@@ -52,8 +53,8 @@ internal sealed class SourceLink : IDisposable
 
     /// <param name="source">The source's state after all entries in the log.</param>
     /// <param name="clusterId">This cluster's id.</param>
-    /// <param name="context">The state to which the steps are applied.</param>
-    /// <param name="proposer">Proposes the steps.</param>
+    /// <param name="context">The replicated state, to which the proposed entries are applied.</param>
+    /// <param name="proposer">Proposes the received data as log entries.</param>
     /// <param name="transport">The connection, which the link owns.</param>
     /// <param name="options">Credentials and timeouts.</param>
     /// <param name="logger">Logs the progress of syncs.</param>
@@ -72,10 +73,10 @@ internal sealed class SourceLink : IDisposable
         _timer = new Timer(_ => OnTimer(), null, AcknowledgeInterval, AcknowledgeInterval);
     }
 
-    /// <summary>Any thread.</summary>
+    /// <summary>Thread-safe.</summary>
     public SourceLinkState State { get; private set; }
 
-    /// <summary>Seconds since data last arrived from the source. Any thread.</summary>
+    /// <summary>Seconds since data last arrived from the source. Thread-safe.</summary>
     public long SilenceSeconds => (Environment.TickCount64 - _input.LastReceivedAt) / 1000;
 
     /// <summary>Replicates until the connection closes or the source sends something unsupported.</summary>
@@ -83,10 +84,10 @@ internal sealed class SourceLink : IDisposable
     public async Task RunAsync()
     {
         await HandshakeAsync().ConfigureAwait(false);
-        bool isKnown = _source.ReplicationId.Length > 0;
+        bool canResume = _source.ReplicationId.Length > 0;
         string reply = await RequestAsync(
-            "PSYNC", isKnown ? _source.ReplicationId : "?",
-            (isKnown ? _source.Offset + 1 : -1).ToString(CultureInfo.InvariantCulture)).ConfigureAwait(false);
+            "PSYNC", canResume ? _source.ReplicationId : "?",
+            (canResume ? _source.Offset + 1 : -1).ToString(CultureInfo.InvariantCulture)).ConfigureAwait(false);
         long offset = _source.Offset;
         switch (reply.Split(' '))
         {
@@ -205,7 +206,8 @@ internal sealed class SourceLink : IDisposable
     }
 
     /// <summary>
-    /// The source sends nothing after the marker until it gets an acknowledgement, so only the buffer's end is checked.
+    /// Proposes an RDB file that ends with an EOF marker. The source sends nothing after the marker until it gets an
+    /// acknowledgement, so the marker can only be at the end of the buffer.
     /// </summary>
     private async Task CopyUntilMarkerAsync(ReadOnlyMemory<byte> marker)
     {

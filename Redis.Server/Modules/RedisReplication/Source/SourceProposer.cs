@@ -3,7 +3,8 @@ using Raft.Core;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Proposes the steps of one source in order, with backpressure on the bytes that are not yet applied.
+/// Proposes, in order, the log entries (steps) that replicate one upstream Redis: the chunks of its RDB file, its
+/// commands, and changes of the link's state. There is backpressure on the bytes that are not yet applied.
 /// </summary>
 internal sealed class SourceProposer(IConsensus consensus, long source)
 {
@@ -20,7 +21,7 @@ internal sealed class SourceProposer(IConsensus consensus, long source)
     /// <param name="step">The kind of step.</param>
     /// <param name="offset">The replication offset before the step.</param>
     /// <param name="bytes">Its data.</param>
-    /// <param name="applied">Called on the apply thread when its outcome is known.</param>
+    /// <param name="applied">Called on the apply thread when the step's outcome is known.</param>
     /// <exception cref="IOException">This node is no longer the leader.</exception>
     public async ValueTask AddAsync(SourceStep step, long offset, ReadOnlyMemory<byte> bytes, Action? applied = null)
     {

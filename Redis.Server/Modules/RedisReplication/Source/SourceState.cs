@@ -16,16 +16,16 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     private readonly DataReplacement _replacement = context.Replacement;
     private volatile ReplicationSource? _source;
 
-    /// <summary>The upstream Redis; null if there is none, and clients may write. Any thread.</summary>
+    /// <summary>The upstream Redis; null if there is none, and clients may write. Thread-safe.</summary>
     public ReplicationSource? Source
     {
         get => _source;
         private set
         {
             context.IsReplica = value is not null;
-            bool isAnother = _source?.Number != value?.Number || _source?.StopReason != value?.StopReason;
+            bool hasChanged = _source?.Number != value?.Number || _source?.StopReason != value?.StopReason;
             _source = value;
-            if (isAnother)
+            if (hasChanged)
                 Changed?.Invoke();
         }
     }
@@ -48,7 +48,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         Source = null;
     }
 
-    /// <summary>Whether a step is cheap enough for a network thread to apply.</summary>
+    /// <summary>Whether a replication entry is cheap enough for a network thread to apply.</summary>
     public bool IsQuick(ReadOnlySpan<byte> payload) => SourcePayload.StepOf(payload) switch
     {
         SourceStep.FullSyncChunk => _replacement.Copy is not { IsFull: true },
@@ -57,7 +57,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         _ => true,
     };
 
-    /// <summary>Applies a step (<see cref="SourcePayload"/>).</summary>
+    /// <summary>Applies a replication entry (<see cref="SourcePayload"/>).</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
         (long number, long offset) = SourcePayload.PositionOf(payload);

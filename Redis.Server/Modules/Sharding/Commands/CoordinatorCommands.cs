@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>The subcommands of RAFT.SHARDGROUP with which an operator overrides the metadata protocol.</summary>
+/// <summary>
+/// The subcommands of RAFT.SHARDGROUP with which an operator shows or changes the coordinator: the shard group that
+/// orders changes of the metadata (users, functions and scripts) for all groups.
+/// </summary>
 internal static class CoordinatorCommands
 {
     /// <summary>COORDINATOR: the coordinator's id or null, the epoch, and this group's metadata version.</summary>
@@ -17,7 +20,9 @@ internal static class CoordinatorCommands
         answer.Integer(state.Coordination.Position.Version);
     });
 
-    /// <summary>HANDOVER group: moves the role from this group to another one, named by a prefix of its id.</summary>
+    /// <summary>
+    /// HANDOVER group: moves the coordinator role from this group to another one, named by a prefix of its id.
+    /// </summary>
     public static async Task<string?> HandOverAsync(ShardingService sharding, string name)
     {
         Coordination coordination = sharding.State.Coordination;
@@ -32,10 +37,10 @@ internal static class CoordinatorCommands
         if (target != table.Own && !digests.Any(digest => digest.Group == target.Id))
             return $"ERR shard group {target.Id} does not answer";
 
-        Task<string?>? spreading = null;
+        Task<string?>? propagation = null;
         return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.HandOver).Text(target.Id),
-            _ => spreading = sharding.Metadata.WaitForAllAsync(coordination.Position)).ConfigureAwait(false)
-            ?? (await spreading!.ConfigureAwait(false) is { } missing ? MetadataService.NotYetIn(missing) : null);
+            _ => propagation = sharding.Metadata.WaitForAllAsync(coordination.Position)).ConfigureAwait(false)
+            ?? (await propagation!.ConfigureAwait(false) is { } missing ? MetadataService.NotYetIn(missing) : null);
     }
 
     /// <summary>TAKEOVER: makes this group the coordinator in place of a lost one.</summary>
@@ -46,7 +51,8 @@ internal static class CoordinatorCommands
         if (!state.HasOthers || state.Coordination.IsCoordinator)
             return null;
 
-        // Only a group with slots is sure to have every acknowledged change.
+        // A metadata change is acknowledged once all groups with slots have it, so only such a group can take over
+        // without losing one.
         ShardGroup group = state.Table!.Own;
         if (state.IsRestored || !own.IsOrdered || !group.ServesSlots)
         {

@@ -16,7 +16,8 @@ internal static class ImportCommand
             return true;
         }
 
-        // Like RESTORE in Redis. The keys stay at the source, which reports the error.
+        // Refuse when out of memory, as Redis does for RESTORE. The keys stay in the source group, which reports the
+        // error.
         if (refusal is null && client.Services.IsOutOfMemory)
         {
             reply.Raw(Gate.OutOfMemory);

@@ -17,7 +17,9 @@ internal static class MigrateCommand
         Keys.At(KeyAt, Moved), Keys.RangeAfterKeyword("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
     { IsForbiddenInMulti = true, ParsesKeys = ParseKeys };
 
-    /// <summary>With KEYS, the argument for the single key is empty.</summary>
+    /// <summary>
+    /// Finds the key arguments: the single key, which is empty if KEYS is used, and the keys after KEYS.
+    /// </summary>
     private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
         int option = FirstOption;

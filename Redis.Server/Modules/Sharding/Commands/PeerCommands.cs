@@ -5,7 +5,10 @@ internal static class PeerCommands
 {
     private const string Invalid = "ERR invalid shard group message";
 
-    /// <summary>HEARD group: the number of the last message delivered from that group, and an unused number.</summary>
+    /// <summary>
+    /// HEARD group: replies with the sequence number of the last message that was delivered from that group, so that
+    /// the sender resumes after it. The second element of the reply is unused, and always -1.
+    /// </summary>
     public static bool Heard(ClientConnection client, List<string> words, RespWriter reply)
     {
         ShardState state = client.Services.Sharding.State;
@@ -19,7 +22,9 @@ internal static class PeerCommands
     }
 
     /// <summary>
-    /// KNOWN: the group's digest. It lifts other groups' fences, so a deposed leader must not send it.
+    /// KNOWN: replies with the versions of this group's shared state (<see cref="GroupDigest"/>). A restored or joining
+    /// group starts to serve its slots based on this reply, so a read barrier keeps a deposed leader from sending stale
+    /// versions.
     /// </summary>
     public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
     {
@@ -31,11 +36,17 @@ internal static class PeerCommands
             answer.BulkString(GroupDigest.Write(context.Shards, hasPosition).ToBase64());
     });
 
-    /// <summary>ITEMS: the group's users, libraries and scripts, for the coordinator that it joins.</summary>
+    /// <summary>
+    /// ITEMS: replies with this group's users, function libraries and scripts. The coordinator group requests them when
+    /// this group joins.
+    /// </summary>
     public static bool Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply,
         answer => answer.BulkString(new ShardWriter().Items(client.Services.Sharding.State.Items.Offer()).ToBase64()));
 
-    /// <summary>AWAIT position: waits on behalf of a follower, and names the groups that have not reached it.</summary>
+    /// <summary>
+    /// AWAIT position: a follower asks its leader to wait until all groups have the metadata changes up to a position.
+    /// The reply names the groups that still lack them.
+    /// </summary>
     public static bool Await(ClientConnection client, List<string> words, RespWriter reply)
     {
         return words.Count != 3 ? ShardCommands.Fail(reply, Invalid) : ShardCommands.Defer(client, WaitAsync());
@@ -49,17 +60,19 @@ internal static class PeerCommands
         }
     }
 
-    /// <summary>TELL entry: commits an entry that another group has written.</summary>
+    /// <summary>TELL entry: commits, in this group's log, an entry that another group has sent.</summary>
     public static bool Tell(ClientConnection client, CommandArgs args, RespWriter reply) =>
         args.Count != 3 || SenderOf(args[2], client.Services.Context.Version) is not { } group
             ? ShardCommands.Fail(reply, Invalid)
-        // The sender may be a copy of a group, or may not have been introduced yet.
+        // Refuse a sender that is not in the table of groups. It may be a clone of a group, or a new group that this
+        // one has not learned of yet.
         : client.Services.Sharding.State.Table?.Find(group) is null
             ? ShardCommands.Fail(reply, $"TRYAGAIN shard group {group} is not known here")
         : ShardCommands.Propose(client, new ShardWriter(args[2]));
 
     /// <summary>
-    /// Parses the whole entry, so that nothing malformed enters the log. Returns null if it is invalid.
+    /// Parses the whole entry, so that nothing malformed enters the log. Returns the id of the sending group, or null
+    /// if the entry is invalid.
     /// </summary>
     private static string? SenderOf(ReadOnlySpan<byte> entry, int version)
     {

@@ -47,7 +47,7 @@ internal static class ShardCommands
             ? reply => reply.Error(error) : static reply => reply.Ok();
     }
 
-    /// <summary>Replies with the writer that the operation returns.</summary>
+    /// <summary>Awaits an operation, which returns the action that writes the reply.</summary>
     public static bool Defer(ClientConnection client, Task<Action<RespWriter>> operation)
     {
         _ = CompleteAsync();

@@ -7,7 +7,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// RAFT.SHARDGROUP: describes this group, and changes its table of groups. GET, ADD, REPLACE and LINK are RedisRaft's.
+/// RAFT.SHARDGROUP: describes this group, and changes its table of groups. GET, ADD, REPLACE and LINK are compatible
+/// with RedisRaft.
 /// </summary>
 internal static class ShardGroupCommand
 {
@@ -83,7 +84,9 @@ internal static class ShardGroupCommand
         };
     }
 
-    /// <summary>GET: this group's id, its ranges without their sessions, and its members, the leader first.</summary>
+    /// <summary>
+    /// GET: this group's id, its slot ranges without their migration session keys, and its members, the leader first.
+    /// </summary>
     private static void WriteGroup(ClientServices services, RespWriter reply)
     {
         GroupView group = services.Host.Group;
@@ -109,7 +112,8 @@ internal static class ShardGroupCommand
     }
 
     /// <summary>
-    /// STATE: the revision, the reply of GET, the latest slot version, and whether the group is restored.
+    /// STATE: the revision of this group's slots, the reply of GET, the highest slot version that the group knows, and
+    /// whether the group was restored and has yet to learn its current slots.
     /// </summary>
     private static void WriteState(ClientServices services, RespWriter reply)
     {
@@ -122,18 +126,20 @@ internal static class ShardGroupCommand
     }
 
     /// <summary>
-    /// HOLD: pauses key migration for a backup, and returns a mark and the reply of GET. Between two equal marks the
-    /// slots have not changed and no migration has begun: only a leader migrates keys, and a term has one leader.
+    /// HOLD: pauses key migration for a backup, and returns a token and the reply of GET. If two calls return the same
+    /// token, the slots have not changed and no migration has begun in between. While slots migrate, the token includes
+    /// the term and this node's count of started migrations. That suffices because only a leader migrates keys, and a
+    /// term has one leader.
     /// </summary>
     private static bool Hold(ClientConnection client, RespWriter reply)
     {
         ClientServices services = client.Services;
         (KeyMigration migration, ShardState state) = (services.Sharding.Migration, services.Sharding.State);
-        RaftChange asked = services.Host.Consensus.State;
+        RaftChange atStart = services.Host.Consensus.State;
         migration.Hold();
         return ShardCommands.Read(client, reply, answer =>
         {
-            string? error = asked.Role != RaftRole.Leader || services.Host.Consensus.State.Term != asked.Term
+            string? error = atStart.Role != RaftRole.Leader || services.Host.Consensus.State.Term != atStart.Term
                 ? ShardCommands.NoLeader
                 : state.MigrationRefusal ?? (migration.IsBusy ? KeyMigration.BusyError : null);
             if (error is not null)
@@ -144,7 +150,7 @@ internal static class ShardGroupCommand
 
             bool isMigrating = ShardView.RangesOf(state.Table).Any(range => range.Role == SlotRole.Migrating);
             answer.ArrayHeader(2);
-            answer.BulkString($"{state.Revision}{(isMigrating ? $"/{asked.Term}/{migration.Started}" : "")}");
+            answer.BulkString($"{state.Revision}{(isMigrating ? $"/{atStart.Term}/{migration.Started}" : "")}");
             WriteGroup(services, answer);
         });
     }
@@ -194,7 +200,8 @@ internal static class ShardGroupCommand
             : revision is { } expected ? ShardCommands.Defer(client, ReplaceIfAsync(expected))
             : ShardCommands.Defer(client, ReplaceAsync());
 
-        // Reading the other groups' versions first orders this change after an earlier REPLACE at any of them.
+        // Fetch the other groups' slot versions first, so that this change gets a higher version than any earlier
+        // REPLACE in any group.
         async Task<string?> ReplaceAsync()
         {
             GroupDigest[] digests = client.Services.Options.Sharding.IsExternal ? []

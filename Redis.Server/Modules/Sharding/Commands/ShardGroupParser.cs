@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Parses the groups in RAFT.SHARDGROUP ADD and REPLACE. A group is its id, the numbers of ranges and nodes, each range
-/// (first slot, last slot, role, session), and each node (id, address).
+/// (first slot, last slot, role, migration session key), and each node (id, address).
 /// </summary>
 /// <param name="words">The request's arguments.</param>
 /// <param name="position">The index of the first group.</param>
