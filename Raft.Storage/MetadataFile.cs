@@ -21,7 +21,7 @@ public sealed class MetadataFile : IDisposable
     private const int CrcOffset = Size - 4;
     private const ulong Magic = 0x0000_4154_454D_4652; // "RFMETA"
     private const ushort Version = 1;
-    private const ushort VersionWithProtocol = 2; // has Metadata.RequiredProtocol, so older releases must refuse it
+    private const ushort VersionWithProtocol = 2; // adds RequiredProtocol; older releases must refuse the file
     private const byte FoundingFlag = 1;
 
     private readonly DataDirectory _directory;
@@ -68,7 +68,7 @@ public sealed class MetadataFile : IDisposable
     }
 
     /// <summary>Reads the file, and repairs nothing.</summary>
-    /// <returns>The metadata, and whether both copies have it.</returns>
+    /// <returns>The metadata, and whether both copies are intact and up to date.</returns>
     /// <exception cref="StorageException">Both copies are damaged, or of a newer format.</exception>
     internal static (Metadata Current, bool IsWhole) Inspect(IDisk disk, string path)
     {
@@ -94,13 +94,16 @@ public sealed class MetadataFile : IDisposable
         }
     }
 
-    /// <summary>Checks that both copies on the disk are current. It delays no <see cref="Save"/> if they are.</summary>
+    /// <summary>
+    /// Checks that both copies on the disk are current. If they are, the check takes no lock, and so does not delay a
+    /// <see cref="Save"/>.
+    /// </summary>
     internal void Scrub()
     {
         if (Damage is not null || FindDamage() is null)
             return;
 
-        // A save may have been in progress.
+        // Check again under the lock: the first check may have overlapped a save.
         lock (_writing)
             Damage = _isClosed || _failure is not null ? null : FindDamage();
     }

@@ -47,14 +47,14 @@ public sealed class PayloadBlock : MemoryManager<byte>
         return block;
     }
 
-    /// <summary>Adds a reference to the block that backs some memory, if one does.</summary>
+    /// <summary>Adds a reference to the block that backs the memory. Does nothing for other memory.</summary>
     public static void Retain(ReadOnlyMemory<byte> memory)
     {
         if (MemoryMarshal.TryGetMemoryManager(memory, out PayloadBlock? block))
             block.Retain();
     }
 
-    /// <summary>Releases a reference to the block that backs some memory, if one does.</summary>
+    /// <summary>Releases a reference to the block that backs the memory. Does nothing for other memory.</summary>
     public static void Release(ReadOnlyMemory<byte> memory)
     {
         if (MemoryMarshal.TryGetMemoryManager(memory, out PayloadBlock? block))
@@ -83,7 +83,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
     /// <summary>
     /// Appends a copy of the bytes to the block. The returned memory is valid while a reference is held.
     /// </summary>
-    /// <exception cref="ArgumentException">They do not fit (<see cref="Free"/>).</exception>
+    /// <exception cref="ArgumentException">The bytes do not fit (<see cref="Free"/>).</exception>
     public ReadOnlyMemory<byte> Append(ReadOnlySpan<byte> bytes)
     {
         bytes.CopyTo(_bytes.AsSpan(_length));

@@ -2,8 +2,8 @@ namespace Raft.Storage;
 
 /// <summary>
 /// The file positions of consecutive entries, in little more than two bytes each: a position is stored as a 16-bit
-/// offset from the first of its group. If an offset does not fit, as after a large entry, the table switches to full
-/// 64-bit positions.
+/// offset from the first position in its group of 32 entries. If an offset does not fit, as after a large entry, the
+/// table switches to full 64-bit positions.
 /// </summary>
 internal sealed class PositionTable(int size)
 {

@@ -92,8 +92,8 @@ public sealed class PosixDisk : IDisk
             return null;
         }
 
-        // FileShare.None is flock(2), unless DOTNET_SYSTEM_IO_DISABLEFILELOCKING switches that off. Taking the same
-        // lock again changes nothing.
+        // FileShare.None calls flock(2), unless DOTNET_SYSTEM_IO_DISABLEFILELOCKING is set. So lock the file explicitly
+        // too, which is harmless if this handle already holds the lock.
         if (OperatingSystem.IsWindows() || LibC.TryLock(file.SafeFileHandle))
             return file;
 
@@ -102,7 +102,8 @@ public sealed class PosixDisk : IDisk
     }
 
     /// <summary>
-    /// Whether the error means that another process holds the lock, not that the disk is read-only, say.
+    /// Whether the error means that another process holds the lock, as opposed to another failure such as a read-only
+    /// disk.
     /// </summary>
     private static bool IsLockedByOther(IOException exception)
     {

@@ -53,7 +53,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
 
     /// <summary>
     /// The last entry that is durable. An entry appended after a truncation counts only once its own record is synced.
-    /// Like <see cref="IRaftLog"/>, for the consensus thread only.
+    /// Only the consensus thread may read this property.
     /// </summary>
     public EntryId Durable
     {
@@ -93,8 +93,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public long FileSize => _writer.LiveBytes;
 
     /// <summary>
-    /// The estimated free disk space once all appended entries are written, or {long.MaxValue} if unknown. It makes no
-    /// system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.
+    /// The estimated free disk space once all appended entries are written, or <see cref="long.MaxValue"/> if unknown.
+    /// It makes no system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.
     /// </summary>
     public long FreeBytes => _freeSpace.Free is var free && free == long.MaxValue
         ? free : Math.Max(0, free - (_writer.Appended - _syncer.Written));
@@ -135,9 +135,9 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal uint FirstSegmentInUse => _writer.FirstSegmentInUse;
 
     /// <summary>
-    /// The time of the latest snapshot's last entry, set by an owner that repairs damage. It stands in for the time of
-    /// a damaged entry: compaction asks only for that entry, and a status report can do with an estimate. While it is
-    /// null, every read of a damaged entry throws.
+    /// The time of the latest snapshot's last entry, set by an owner that repairs damage. <see cref="TimeAt"/> returns
+    /// it for a damaged entry. That is exact for compaction, which asks only for the snapshot's last entry, and close
+    /// enough for status reports. While it is null, every read of a damaged entry throws.
     /// </summary>
     internal long? SnapshotTime { get; set; }
 
@@ -150,7 +150,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// incomplete last record is cut off and <see cref="Warnings"/> says so.
     /// </summary>
     /// <exception cref="LogDamagedException">Entries that were durable are damaged or missing.</exception>
-    /// <exception cref="ForeignFileException">It is the log of another node or cluster.</exception>
+    /// <exception cref="ForeignFileException">The log belongs to another node or cluster.</exception>
     /// <exception cref="StorageException">The files cannot be read or written.</exception>
     public static RaftLog Open(DataDirectory directory, RaftLogOptions options)
     {
@@ -317,7 +317,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
             : segment < durable.Segment ? _writer.BytesOfFull(segment) : SegmentFile.HeaderSize;
     }
 
-    /// <summary>Makes sure that no further record goes into a segment, or an earlier one.</summary>
+    /// <summary>Ensures that all further records are written to segments after the given segment.</summary>
     /// <returns>The index up to which the log must be compacted before those segments can be freed.</returns>
     internal long EndSegment(uint segment)
     {
@@ -333,14 +333,14 @@ public sealed class RaftLog : IRaftLog, IDisposable
         return low;
     }
 
-    /// <summary>Removes the segments before the first entry, also if there was nothing to compact.</summary>
+    /// <summary>Removes the segments before the first entry, even if there was nothing to compact.</summary>
     internal void FreeUnusedSegments()
     {
         _writer.FreeSegments(_entries.FirstPosition);
         _syncer.Signal();
     }
 
-    /// <summary>Writes and syncs what is left, marks the end and closes the files.</summary>
+    /// <summary>Writes and syncs the pending records, appends an end mark, and closes the files.</summary>
     public void Dispose()
     {
         _syncer.Dispose();

@@ -44,8 +44,9 @@ public sealed record RaftLogOptions
     public long MaxFillRate { get; init; } = 8 * 1024 * 1024;
 
     /// <summary>
-    /// Disk space in bytes that the log leaves free. The log fails rather than use it, so that the node can restart and
-    /// take the snapshot that allows compaction. It is capped at half of the free space at startup. Default 0.
+    /// Disk space in bytes that the log leaves free. The log fails a write rather than use this space, so that the node
+    /// can restart and take the snapshot that allows compaction. It is capped at half of the free space at startup.
+    /// Default 0.
     /// </summary>
     public long Reserve { get; init; }
 

@@ -46,8 +46,8 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     }
 
     /// <summary>
-    /// Whether anything was written at or after an offset. In a new file that is any non-zero byte. A recycled file
-    /// contains stale data, so there it is a header that stores its own position.
+    /// Whether anything was written at or after an offset. In a new file, any non-zero byte counts. A recycled file
+    /// contains stale data, so only a record header that stores its own position counts.
     /// </summary>
     public bool HasContent(long offset) => (salt != 0 ? NextCandidate(offset) : NextContent(offset)) < _length;
 

@@ -89,7 +89,9 @@ internal sealed class SegmentFile : IDisposable
         return RenameAndOpen(directory, temporary, path, sequence, salt: 0);
     }
 
-    /// <summary>Recycles a spare file as a new segment. Its renaming to a spare must already be durable.</summary>
+    /// <summary>
+    /// Recycles a spare file as a new segment. The rename that made the file a spare must already be durable.
+    /// </summary>
     public static SegmentFile Reuse(DataDirectory directory, RaftLogOptions options, uint sequence, string spare)
     {
         uint salt = (uint)Platform.RandomInt32(1, int.MaxValue);

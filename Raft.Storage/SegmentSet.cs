@@ -91,7 +91,8 @@ internal sealed class SegmentSet : IDisposable
 
             if (_spares.Count > spares)
             {
-                // The directory is synced first, so that a new header can never be found under the old name.
+                // Make the renames durable before a spare is reused. Otherwise a crash could leave a new segment's
+                // header in a file with the old segment's name.
                 _directory.Disk.SyncDirectory(_directory.Path);
             }
 
@@ -157,10 +158,12 @@ internal sealed class SegmentSet : IDisposable
 
     private void Remove(SegmentFile old)
     {
-        // A file longer than a segment, made for one large entry, would waste disk space as a spare.
+        // Damaged files are not recycled. Neither is a file that was made longer than a segment for one large entry: it
+        // would waste disk space as a spare.
         if (old.Damage is not null)
         {
-            // Its sectors are not used again, and a power failure must not bring it back.
+            // Delete the file so that its bad sectors are not reused, and sync so that a power failure cannot bring it
+            // back.
             _directory.Disk.Delete(old.File.Path);
             _directory.Disk.SyncDirectory(_directory.Path);
         }

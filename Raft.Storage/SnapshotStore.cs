@@ -24,7 +24,7 @@ public sealed class SnapshotStore : IDisposable
 
     private const string TakenSuffix = ".taken.tmp";
     private const string ReceivedSuffix = ".received.tmp";
-    private const string FormerSuffix = ".former" + TakenSuffix; // so that every release removes a leftover
+    private const string FormerSuffix = ".former" + TakenSuffix; // older releases clean up this suffix too
 
     private readonly DataDirectory _directory;
     private readonly Lock _replacing = new();
@@ -76,8 +76,8 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Disk space in bytes that taking a snapshot must leave free for the log. The snapshot is abandoned rather than
-    /// use it. Settable from any thread.
+    /// Disk space in bytes that taking a snapshot must leave free for the log. A snapshot that would need this space is
+    /// abandoned. Settable from any thread.
     /// </summary>
     internal long Reserve { get; set; }
 
@@ -94,8 +94,8 @@ public sealed class SnapshotStore : IDisposable
     internal SnapshotChecksum? Checksum => _checksum;
 
     /// <summary>
-    /// Whether the snapshot being taken holds a diverged state. It must not replace the received one, which may end at
-    /// the same entry. Settable from any thread.
+    /// Whether the snapshot being taken holds a diverged state. If so, it must not replace the snapshot received from
+    /// the leader, which may end at the same entry. Settable from any thread.
     /// </summary>
     internal bool IsTakenObsolete
     {
@@ -248,7 +248,7 @@ public sealed class SnapshotStore : IDisposable
     /// Syncs the received snapshot under its temporary name and opens it, so that the host can verify and load it
     /// before <see cref="Install"/>.
     /// </summary>
-    /// <exception cref="InvalidOperationException">It was not received.</exception>
+    /// <exception cref="InvalidOperationException">The snapshot was not received completely.</exception>
     public Stream OpenReceived(SnapshotId snapshot)
     {
         SnapshotStream content = Arrived(snapshot);
@@ -258,7 +258,7 @@ public sealed class SnapshotStore : IDisposable
 
     /// <summary>Durably replaces the snapshot with the received one.</summary>
     /// <returns>False if the store already has a later snapshot; the received one is then discarded.</returns>
-    /// <exception cref="InvalidOperationException">It was not received.</exception>
+    /// <exception cref="InvalidOperationException">The snapshot was not received completely.</exception>
     /// <exception cref="StorageException">The disk failed.</exception>
     public bool Install(SnapshotId snapshot)
     {
@@ -339,7 +339,7 @@ public sealed class SnapshotStore : IDisposable
                     _checksum = new SnapshotChecksum(Path, id.Size, crc);
                 }
 
-                former?.Dispose(); // not under the lock, which consensus takes
+                former?.Dispose(); // outside _gate, so that the consensus thread does not wait
                 return true;
             }
             finally
@@ -362,8 +362,9 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Windows refuses to rename over an open file, and the snapshot is open here and in its readers. An open file can
-    /// be renamed away, though. <see cref="RecoverDisplaced"/> handles a crash between the steps.
+    /// Replaces the snapshot in two renames. Windows refuses to rename over an open file, and the snapshot is open here
+    /// and in its readers, but Windows does allow renaming the open file itself. <see cref="RecoverDisplaced"/> handles
+    /// a crash between the two renames.
     /// </summary>
     private void Displace(string temporary)
     {
@@ -385,7 +386,8 @@ public sealed class SnapshotStore : IDisposable
 
         try
         {
-            // A deleted file may keep its name until its last reader closes it, so it needs a name of its own.
+            // A deleted file may keep its name until its last reader closes it, so give it a unique name first, which
+            // cannot block the next replacement.
             string obsolete = $"{Path}.{++_displacements}{FormerSuffix}";
             disk.Rename(displaced, obsolete);
             disk.Delete(obsolete);

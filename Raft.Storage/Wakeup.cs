@@ -41,7 +41,8 @@ internal sealed class Wakeup : IDisposable
         if (!hasWork() && Sleep(milliseconds))
             return true;
 
-        // There is work, or the wait timed out. If a signal raced with that, consume its event so the next wait blocks.
+        // There is work, or the wait timed out. If a signal arrived at the same moment, consume its event so that the
+        // next wait blocks.
         bool isSignalled = Interlocked.Exchange(ref _isSleeping, 0) == 0;
         if (isSignalled)
             Sleep(Timeout.Infinite);

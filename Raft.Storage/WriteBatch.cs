@@ -19,7 +19,10 @@ internal sealed class WriteBatch
     /// <summary>Whether there is nothing to write.</summary>
     public bool IsEmpty => _used == 0;
 
-    /// <summary>Whether the batch contains any record other than a mark.</summary>
+    /// <summary>
+    /// Whether the batch contains an entry, a truncation or any other record that changes the log. Mark records, which
+    /// only help recovery to detect corruption, do not count.
+    /// </summary>
     public bool ChangesLog { get; set; }
 
     /// <summary>Segments below this sequence number can be removed once the batch is durable.</summary>

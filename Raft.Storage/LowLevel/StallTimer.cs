@@ -3,17 +3,17 @@ using System.Diagnostics.CodeAnalysis;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The deadlines of a queue that is served in order: an item expires when it has waited for the timeout, and the queue
-/// has not advanced in that time. The queue is sampled at every tick, so a request costs no reading of the clock.
+/// Detects timeouts in a FIFO queue. An item expires when it has waited for the timeout and no item has completed in
+/// that time. The owner samples the queue at every tick, so that enqueuing an item need not read the clock.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public sealed class StallTimer(TimeProvider time)
 {
-    // The slowest transfer that is waited for: about 1 MB/s.
+    // Large items get extra time, assuming a transfer rate of about 1 MB/s.
     private const int BytesPerMillisecond = 1024;
 
-    // A gap between two ticks counts for at most this part of the timeout. After a pause of this process the answers
-    // are probably waiting in its sockets.
+    // A gap between two ticks counts for at most 1/MinTicks of the timeout. A longer gap means that this process was
+    // paused, and the replies are probably waiting in its sockets.
     private const int MinTicks = 4;
 
     // The newest item at each sample since the queue last advanced.
@@ -54,9 +54,12 @@ public sealed class StallTimer(TimeProvider time)
         return _completed;
     }
 
-    /// <summary>Samples a single wait, and returns whether it has expired; it then begins anew.</summary>
-    /// <param name="wait">Identifies what is waited for; 0 if nothing is.</param>
-    /// <param name="timeout">How long it may take.</param>
+    /// <summary>
+    /// Samples a single operation instead of a queue, and returns whether the operation has timed out. After a timeout,
+    /// the timer starts again.
+    /// </summary>
+    /// <param name="wait">A number that identifies the pending operation; 0 if there is none.</param>
+    /// <param name="timeout">How long the operation may take.</param>
     public bool HasExpired(long wait, TimeSpan timeout) =>
         Sample(Math.Max(wait - 1, 0), wait, timeout) == wait && wait > 0;
 }

@@ -79,6 +79,9 @@ internal sealed class AddressVerifier(MembershipContext context)
         }
     }
 
-    /// <summary>A joining node's permissions may hide its instance from the leader. It is accepted anyway.</summary>
+    /// <summary>
+    /// Whether the node replied without its instance, because its access rules hide the instance from the leader. Such
+    /// a node may still join.
+    /// </summary>
     private static bool IsWithheld(MembershipReply reply) => reply is { Status: MembershipStatus.Done, Text: "" };
 }

@@ -6,7 +6,7 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Manages a node's membership: forms or joins a cluster, handles configuration changes on the leader, transfers
-/// leadership, and monitors addresses, clocks, dead members and readiness. Any thread may call its members.
+/// leadership, and monitors addresses, clocks, dead members and readiness. Thread-safe.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public sealed class ClusterMembership : IDisposable
@@ -89,7 +89,7 @@ public sealed class ClusterMembership : IDisposable
     /// <summary>Whether the node can serve requests. Never blocks.</summary>
     public NodeReadiness Readiness => _readiness.Check();
 
-    /// <summary>The addresses behind the seeds, where members that have moved may be found.</summary>
+    /// <summary>The addresses that the seeds resolve to. Members that have moved may be found there.</summary>
     public IReadOnlyList<string> SeedAddresses => _seeds.Latest();
 
     /// <summary>One warning for each other cluster that was recently seen at this cluster's addresses.</summary>
@@ -102,8 +102,9 @@ public sealed class ClusterMembership : IDisposable
     internal Task Formation { get; private set; } = Task.CompletedTask;
 
     /// <summary>
-    /// Decides whether the node forms a cluster by itself. Call it once the directory is open, and before accepting
-    /// connections, so that no explicit request to bootstrap or join can race with that.
+    /// Decides whether the node bootstraps or joins a cluster automatically. Call it once the directory is open, and
+    /// before accepting connections, so that the decision is made before an explicit request to bootstrap or join can
+    /// arrive.
     /// </summary>
     public void Prepare() => _formation.Prepare();
 
@@ -172,7 +173,7 @@ public sealed class ClusterMembership : IDisposable
     }
 
     /// <summary>Verifies a claim that this node was removed, by its own log or by asking the other members.</summary>
-    /// <returns>Null if it was removed; otherwise why it must keep running.</returns>
+    /// <returns>Null if this node was removed; otherwise why it must keep running.</returns>
     public Task<string?> VerifyRemovedAsync() => _removal.VerifyAsync();
 
     /// <summary>
@@ -182,8 +183,9 @@ public sealed class ClusterMembership : IDisposable
     public void ArchiveRemovedNode() => _removal.ArchiveFiles();
 
     /// <summary>
-    /// After a failed start, decides whether the node may give up its files and join again: they are damaged, and one
-    /// of the seeds leads a majority without this node. If so, call <see cref="ArchiveDamagedNode"/> and start anew.
+    /// After a failed start, decides whether the node may discard its files and join again. It may if the files are
+    /// damaged, and one of the seeds remains the leader without this node's support, which proves that the other
+    /// members form a majority. If so, call <see cref="ArchiveDamagedNode"/> and start anew.
     /// </summary>
     /// <param name="failure">What ended the start. Raft must not be running.</param>
     /// <param name="leaderTimeout">How long a leader stays in power without hearing from a majority.</param>
@@ -209,7 +211,7 @@ public sealed class ClusterMembership : IDisposable
     /// <inheritdoc cref="ClusterFormation.WaitForSeedsAsync"/>
     internal Task WaitForSeedsAsync() => _formation.WaitForSeedsAsync(_stopping);
 
-    /// <summary>Creates a sender that repeats a request until the leader has settled it.</summary>
+    /// <summary>Creates a sender that repeats a request until it succeeds or is refused for good.</summary>
     internal MembershipClient NewClient(MembershipRequest request) => new(_context, request);
 
     private void OnTick()

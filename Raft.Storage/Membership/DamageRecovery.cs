@@ -9,8 +9,9 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// Truncating the log and keeping the identity would be unsafe: the node could then vote for a candidate that lacks an
-/// entry that it had acknowledged. The files are given up only if a leader stays in power without this node, which
-/// proves that a majority exists elsewhere and has every committed entry. Otherwise they may be the best copy left.
+/// entry that it had acknowledged. The files are archived only if another node remains the leader without this node,
+/// which proves that the other members form a majority and have every committed entry. Otherwise the damaged files may
+/// be the best copy left.
 /// </remarks>
 internal sealed class DamageRecovery(MembershipContext context, ClusterFormation formation)
 {
@@ -19,13 +20,13 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
     /// <inheritdoc cref="ClusterMembership.CanRejoinAsync"/>
     public async Task<bool> CanRejoinAsync(Exception failure, TimeSpan leaderTimeout, CancellationToken stopping)
     {
-        // A configured id could not be used again.
+        // A node with a configured id cannot rejoin, because a cluster never reuses a voter's id.
         if (failure is not (LogDamagedException or SnapshotDamagedException) || context.Options.NodeId != 0)
             return false;
 
         // A leader that depended on this node needs up to two timeouts to notice, and step down.
-        long proof = 2 * (long)leaderTimeout.TotalMilliseconds;
-        long deadline = Platform.TickCount + (long)context.Options.JoinTimeout.TotalMilliseconds + (2 * proof);
+        long requiredTenure = 2 * (long)leaderTimeout.TotalMilliseconds;
+        long deadline = Platform.TickCount + (long)context.Options.JoinTimeout.TotalMilliseconds + (2 * requiredTenure);
         (string? Address, long Since) leader = default;
         while (Platform.TickCount < deadline && !stopping.IsCancellationRequested)
         {
@@ -40,7 +41,7 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
             {
                 leader = (address, Platform.TickCount);
             }
-            else if (address is not null && askedAt - leader.Since >= proof)
+            else if (address is not null && askedAt - leader.Since >= requiredTenure)
             {
                 context.Logger.LogWarning(
                     "The cluster is healthy without this node, so it sets its damaged files aside and joins again. "
@@ -71,7 +72,7 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
     /// <inheritdoc cref="ClusterMembership.ArchiveDamagedNode"/>
     public void ArchiveFiles()
     {
-        // A learner gets its id back, so the id alone would not be unique.
+        // The name includes the time, because a learner rejoins under the same id and may be damaged again.
         string folder = string.Create(
             CultureInfo.InvariantCulture, $"damaged-node-{context.NodeId}-{Platform.UtcNow:yyyyMMdd'T'HHmmss}");
         context.Logger.LogWarning(

@@ -7,7 +7,9 @@ namespace Raft.Storage.LowLevel;
 /// <summary>DNS lookups for addresses of the form host:port.</summary>
 internal static class HostNames
 {
-    /// <summary>Returns all ip:port behind an address, in a stable order; none if the name is unknown.</summary>
+    /// <summary>
+    /// Returns every ip:port that an address resolves to, in a stable order; none if the name is unknown.
+    /// </summary>
     public static async Task<IReadOnlyList<string>> ResolveAsync(string address, CancellationToken cancellation)
     {
         // A simulated host has one address, which is its name.

@@ -20,7 +20,9 @@ public enum MembershipPhase
     Member,
 }
 
-/// <summary>The program around a <see cref="ClusterMembership"/>. Its members may be called by any thread.</summary>
+/// <summary>
+/// What a <see cref="ClusterMembership"/> needs from the program that hosts it. Implementations must be thread-safe.
+/// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IMembershipHost
 {
@@ -42,7 +44,9 @@ public interface IMembershipHost
     /// <summary>Appends an entry on the leader. If it is accepted, <paramref name="done"/> gets its outcome.</summary>
     ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done);
 
-    /// <summary>Calls back when everything committed so far is applied here, or with false if that fails.</summary>
+    /// <summary>
+    /// Calls back with true once this node has applied everything committed so far, or with false if the wait fails.
+    /// </summary>
     /// <returns>False, without a callback, if no leader is known.</returns>
     bool CatchUp(Action<bool> done);
 

@@ -20,7 +20,7 @@ public interface IMembershipProtocol
     /// <summary>Fetches the <see cref="ClusterMembership.Instance"/> of the node at an address.</summary>
     /// <returns>
     /// <see cref="MembershipStatus.Done"/> with the instance as its text, which is empty if that node withholds it; or
-    /// the refusal.
+    /// the error with which that node refused the request.
     /// </returns>
     Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken);
 
@@ -34,6 +34,8 @@ public interface IMembershipProtocol
     /// <summary>Sends a request, which the receiver passes to <see cref="ClusterMembership.Handle"/>.</summary>
     Task<MembershipReply> SendAsync(string address, MembershipRequest request, CancellationToken cancellationToken);
 
-    /// <summary>Tells a node that it was removed. Optional: its next handshake tells it too.</summary>
+    /// <summary>
+    /// Tells a node that it was removed. Optional: the removed node also finds out at its next handshake with a member.
+    /// </summary>
     Task NotifyRemovedAsync(int nodeId, string address, CancellationToken cancellationToken) => Task.CompletedTask;
 }

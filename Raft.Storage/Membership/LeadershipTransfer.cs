@@ -25,7 +25,8 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     /// <inheritdoc cref="ClusterMembership.ResignAsync"/>
     public async Task ResignAsync(TimeSpan timeout)
     {
-        // When a whole cluster is stopped, successors disconnect one by one, and nothing is left to wait for.
+        // Stop waiting for a successor that disconnects, and try the next. When a whole cluster shuts down, all
+        // successors disconnect, and the loop ends before the timeout.
         long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
         while (BestSuccessor() is > 0 and int successor)
         {

@@ -5,8 +5,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// What follows the removal of a member. The leader stops replicating to it, so it may never see that entry. The leader
-/// therefore notifies it; the node verifies the claim, stops, and archives its files.
+/// Handles the steps after a member is removed. The leader stops replicating to the removed node, so that node may
+/// never receive the entry that removes it. The leader therefore notifies the node, which verifies the claim, stops,
+/// and archives its files.
 /// </summary>
 internal sealed class MemberRemoval(MembershipContext context)
 {
@@ -18,7 +19,9 @@ internal sealed class MemberRemoval(MembershipContext context)
     public static bool HasArchive(string directory) =>
         Directory.Exists(directory) && Directory.EnumerateDirectories(directory, $"{ArchivePrefix}*").Any();
 
-    /// <summary>Notifies a removed node. This is best effort: its next handshake with a member tells it too.</summary>
+    /// <summary>
+    /// Notifies a removed node. This is best effort: the node also finds out at its next handshake with a member.
+    /// </summary>
     public async Task NotifyAsync(Member member)
     {
         using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ResponseTimeout);

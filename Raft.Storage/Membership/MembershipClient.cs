@@ -2,7 +2,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Sends one <see cref="MembershipRequest"/> to the leader, which it finds by following redirects. Requests are
-/// idempotent, so they are repeated until one is settled, whichever node leads by then.
+/// idempotent, so the request is repeated, also across a change of leader, until it is settled: it has succeeded or is
+/// refused for good.
 /// </summary>
 internal sealed class MembershipClient(MembershipContext context, MembershipRequest request)
 {
@@ -29,10 +30,10 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
         }
     }
 
-    /// <summary>Tries each address, and each leader that one names, at most once.</summary>
-    /// <param name="addresses">Members, as far as known.</param>
-    /// <param name="abandoned">Prevents further attempts.</param>
-    /// <param name="cancellation">Also aborts the current attempt.</param>
+    /// <summary>Tries each address, and each address that a redirect names, at most once.</summary>
+    /// <param name="addresses">The addresses of the known members.</param>
+    /// <param name="abandoned">Prevents further attempts, but lets the current attempt finish.</param>
+    /// <param name="cancellation">Prevents further attempts, and aborts the current attempt.</param>
     /// <returns>
     /// The reply that settles the request, and its sender. Otherwise the status is Retry if any node may serve a later
     /// attempt, and Denied if none will.

@@ -8,13 +8,14 @@ namespace Raft.Storage.LowLevel;
 public sealed record MembershipOptions
 {
     /// <summary>
-    /// The addresses of the nodes that form a cluster by themselves. The first one bootstraps it. Empty: the program
+    /// The addresses of the nodes that form a cluster automatically. The first one bootstraps it. Empty: the program
     /// bootstraps or joins explicitly. A change at run time has no effect.
     /// </summary>
     public IReadOnlyList<string> Seeds { get; init; } = [];
 
     /// <summary>
-    /// If positive, the only seed is a DNS name of all nodes, and this many must be behind it before one bootstraps.
+    /// If positive, the only seed is a DNS name of all nodes, and it must resolve to at least this many nodes before
+    /// one of them bootstraps.
     /// </summary>
     public int ExpectedNodes { get; init; }
 
@@ -28,12 +29,16 @@ public sealed record MembershipOptions
     public MemberRole Role { get; init; }
 
     /// <summary>
-    /// Whether the operator has assigned this node its address. Only then does a restarted node take an older member at
-    /// the same address for its former self: an automatic address may have belonged to a member that is merely down.
+    /// Whether the operator has assigned this node its address. Only then does a restarted node assume that an older
+    /// member at the same address is its own former identity, and remove that member. An automatically assigned address
+    /// may have belonged to another member that is merely down.
     /// </summary>
     public bool HasFixedAddress { get; init; }
 
-    /// <summary>How long a member that has a successor may be unreachable before it is removed. Zero: never.</summary>
+    /// <summary>
+    /// How long a member may be unreachable before it is removed, provided that a new node has joined in its place.
+    /// Zero: never.
+    /// </summary>
     public TimeSpan RemoveDeadAfter { get; init; }
 
     /// <summary>The address of the member that should lead whenever it is healthy; empty for none.</summary>
@@ -61,7 +66,10 @@ public sealed record MembershipOptions
     internal TimeSpan? WarnAfter { get; init; }
 }
 
-/// <summary>What a program's users call the settings and operations that log lines and errors mention.</summary>
+/// <summary>
+/// The names under which the program's users know settings and operations. Log lines and error messages use these
+/// names.
+/// </summary>
 /// <param name="Seeds">The name of <see cref="MembershipOptions.Seeds"/>.</param>
 /// <param name="Address">The name of the setting for <see cref="IMembershipHost.Address"/>.</param>
 /// <param name="ClusterName">The name of <see cref="MembershipOptions.ClusterName"/>.</param>

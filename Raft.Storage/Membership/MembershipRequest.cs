@@ -3,7 +3,9 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>The kinds of <see cref="MembershipRequest"/>. The numbers are on the wire and never change.</summary>
+/// <summary>
+/// The kinds of <see cref="MembershipRequest"/>. The numbers are sent to peers, so they must not change.
+/// </summary>
 [Experimental(LowLevelApi.Id)]
 public enum MembershipChange
 {
@@ -22,7 +24,7 @@ public enum MembershipChange
     /// <summary>Makes a member a voter or a learner.</summary>
     SetRole = 4,
 
-    /// <summary>Takes a member's vote without changing its role, for tests.</summary>
+    /// <summary>Makes a member a non-voter without changing its configured role, for tests.</summary>
     Demote = 5,
 
     /// <summary>Replaces voters with learners in one step, through joint consensus.</summary>
@@ -58,8 +60,9 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
     public IReadOnlyList<(int Voter, int Successor)> Replacements { get; init; } = [];
 
     /// <summary>
-    /// Whether the leader first removes a silent member at the joining node's address. A RaftNode of release 0.2.0
-    /// relies on that; other nodes remove their former id themselves, once they vote.
+    /// Whether the leader first removes an unresponsive member at the joining node's address. A joining RaftNode of
+    /// release 0.2.0 relies on the leader to do so; other nodes remove their former id themselves, once they are
+    /// voters.
     /// </summary>
     internal bool EvictsFormerMember { get; init; }
 }
@@ -97,6 +100,6 @@ public enum MembershipStatus
 [Experimental(LowLevelApi.Id)]
 public sealed record MembershipReply(MembershipStatus Status, string Text = "", int NodeId = 0)
 {
-    /// <summary>Raft's reason, if it takes no entries at the moment; otherwise null.</summary>
+    /// <summary>Why Raft rejected the entry, if it accepts no entries at the moment; otherwise null.</summary>
     public ProposeResult? Cause { get; init; }
 }

@@ -4,12 +4,13 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// The leader's side of a <see cref="MembershipRequest"/>: checks it, appends a configuration entry, and replies when
-/// that is applied. It keeps no state between requests, so a sender can repeat one with the next leader.
+/// the entry is applied. The handler keeps no state between requests, so a sender can repeat a request to the next
+/// leader.
 /// </summary>
 /// <remarks>
 /// Raft keeps every change safe. The checks here protect availability: they refuse an address at which the node cannot
 /// be reached, and a removal after which no majority would respond. A new member has no vote; Raft.Core promotes it
-/// once it has caught up. The texts of refusals are on the wire, and joining nodes look at how they begin.
+/// once it has caught up. Joining nodes parse the beginning of the error texts, so those texts must not change.
 /// </remarks>
 internal sealed class MembershipRequestHandler(
     MembershipContext context, AddressVerifier verifier, LeadershipTransfer transfer)
@@ -88,7 +89,10 @@ internal sealed class MembershipRequestHandler(
 
     private MembershipReply Done(int nodeId) => new(MembershipStatus.Done, context.ClusterId, nodeId);
 
-    /// <summary>The reply to a request that needs no entry; otherwise null. Under the consensus lock.</summary>
+    /// <summary>
+    /// Returns the reply if the request can be answered without appending an entry; otherwise null. Called under the
+    /// consensus lock.
+    /// </summary>
     private MembershipReply? Validate(RaftServer server, MembershipRequest request)
     {
         ClusterConfiguration members = server.Configuration;
@@ -126,7 +130,10 @@ internal sealed class MembershipRequestHandler(
         };
     }
 
-    /// <summary>Admits a node. If a member was registered for it, under any name, it becomes that member.</summary>
+    /// <summary>
+    /// Admits a node. If an operator has registered a member at the node's address, or at another name for that
+    /// address, the node gets that member's id.
+    /// </summary>
     private void Join(MembershipRequest request, Action<MembershipReply> reply)
     {
         if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
@@ -181,13 +188,15 @@ internal sealed class MembershipRequestHandler(
 
     /// <summary>
     /// Whether a joining node may take a member's id, because an operator registered it or the node lost the reply to
-    /// an earlier request. A member without a vote has made no promise that an empty disk could have forgotten.
+    /// an earlier request. This is safe only for a non-voter: it has cast no vote and counted toward no commit, so an
+    /// empty disk loses nothing.
     /// </summary>
     private bool IsVacant(Member member) => !member.IsVoter && !context.Mesh.IsConnected(member.Id);
 
     /// <summary>
-    /// Handles a join at a member's address. A vacant id is handed out again. Any other member has lost its disk and is
-    /// removed, after which the node retries.
+    /// Handles a join from an address that already belongs to a member. If that member is a disconnected non-voter with
+    /// the requested role, the joining node gets its id. Otherwise the member has lost its disk: it is removed unless
+    /// it still responds, and the joining node is told to retry.
     /// </summary>
     /// <returns>False if there is no such member, or the configuration is still changing.</returns>
     private bool TryTakeOverAddress(MembershipRequest request, Action<MembershipReply> reply)

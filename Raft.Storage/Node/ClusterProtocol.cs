@@ -8,10 +8,10 @@ namespace Raft.Storage;
 /// release would pass entry headers that it does not know to its state machine, and diverge without noticing.
 /// </summary>
 /// <remarks>
-/// Once the leader is connected to all members and each speaks the current version, it makes that version the required
-/// one and notifies them. Every node stores the required version in its metadata file, which older releases then refuse
-/// to open, and rejects connections of older peers. New entry formats are proposed only after that. Methods are called
-/// under the consensus lock; properties may be read by any thread.
+/// Once the leader is connected to all members and each speaks the current version, the leader makes that version the
+/// required one and notifies the members. Every node stores the required version in its metadata file, which older
+/// releases then refuse to open, and rejects connections of older peers. New entry formats are proposed only after
+/// that. Methods are called under the consensus lock; properties may be read by any thread.
 /// </remarks>
 /// <param name="offered">The version that this node is configured to speak.</param>
 /// <param name="network">Reaches the other members.</param>
@@ -26,11 +26,11 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     public ProtocolRange Range => new(
         Math.Max(_stored, offered), Math.Max(_stored, Math.Min(offered, NodeCodec.HeadersVersion)));
 
-    /// <summary>Whether all members understand <see cref="TokenEntry.Escape"/>.</summary>
+    /// <summary>Whether all members understand escaped payloads (<see cref="TokenEntry.Escape"/>).</summary>
     public bool AllowsEscapes => _stored >= NodeCodec.EscapesVersion;
 
     /// <summary>Loads the required version.</summary>
-    /// <exception cref="StorageException">It is newer than this release.</exception>
+    /// <exception cref="StorageException">The required version is newer than this release supports.</exception>
     public void Start(ReplicaFiles files)
     {
         int required = files.Identity.RequiredProtocol;
@@ -73,7 +73,7 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     }
 
     /// <summary>Makes a version the required one, durably.</summary>
-    /// <exception cref="FormatException">This release does not speak it.</exception>
+    /// <exception cref="FormatException">This release does not support the version.</exception>
     public void Require(int version)
     {
         if (version > NodeCodec.Version)
@@ -97,7 +97,7 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
 /// <param name="Required">The oldest version that it accepts from a peer.</param>
 internal readonly record struct ProtocolRange(int Spoken, int Required)
 {
-    /// <summary>Why a peer that speaks a version is refused; null if it is accepted.</summary>
+    /// <summary>Why this node refuses a peer with the given version; null if it accepts the peer.</summary>
     public string? RefusalOf(int version) => version >= Required ? null
         : $"it speaks protocol {version} (an older release of Raft.Storage, or "
             + $"{nameof(RaftNodeOptions.AllowDowngrade)} is set), and this cluster requires protocol {Required}";

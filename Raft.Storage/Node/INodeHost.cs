@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>The callbacks of a <see cref="RaftNode{TResult}"/> for its connections. Thread-safe.</summary>
+/// <summary>The callbacks through which connections reach their <see cref="RaftNode{TResult}"/>. Thread-safe.</summary>
 internal interface INodeHost : IPeerReceiver
 {
     /// <summary>This node's cluster id and node id.</summary>
@@ -9,7 +9,7 @@ internal interface INodeHost : IPeerReceiver
     /// <summary>The protocol versions that this node speaks and accepts.</summary>
     ProtocolRange Protocol { get; }
 
-    /// <summary>Admits or refuses a peer by its greeting.</summary>
+    /// <summary>Admits or refuses a peer based on its greeting, the first frame of the handshake.</summary>
     NodeAnswer Admit(in Greeting greeting);
 
     /// <summary>Handles a membership request.</summary>
@@ -20,7 +20,7 @@ internal interface INodeHost : IPeerReceiver
     /// <param name="back">The send queue of that connection.</param>
     void Connected(int from, SendQueue back);
 
-    /// <summary>Called when that connection has ended.</summary>
+    /// <summary>Called when an admitted peer's connection has ended.</summary>
     void Disconnected(int from, SendQueue back);
 
     /// <summary>Called when a peer reports that this node has been removed.</summary>

@@ -3,8 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage;
 
 /// <summary>Serves an incoming connection until it ends.</summary>
-/// <param name="remote">Its origin, for log messages.</param>
-/// <param name="open">Finishes opening it, which may include a TLS handshake.</param>
+/// <param name="remote">The remote address, for log messages.</param>
+/// <param name="open">Finishes opening the connection, which may include a TLS handshake.</param>
 internal delegate Task ConnectionHandler(string remote, Func<CancellationToken, Task<Transport>> open);
 
 /// <summary>Opens the connections of one node: over TCP, or over a <see cref="RaftTransport"/>.</summary>

@@ -19,8 +19,10 @@ public interface IStateMachine<TResult>
     /// </summary>
     /// <param name="entry">The payload, with its index, term and time.</param>
     /// <returns>The result for the proposer.</returns>
-    /// <exception cref="Exception">The entry is refused, and the proposer gets this; or the node stops. See
-    /// <see cref="IsRefusal"/>.</exception>
+    /// <exception cref="Exception">
+    /// If <see cref="IsRefusal"/> returns true for the exception, the entry is refused and the proposer gets the
+    /// exception. Otherwise the node stops.
+    /// </exception>
     TResult Apply(in LogEntry entry);
 
     /// <summary>
@@ -29,7 +31,8 @@ public interface IStateMachine<TResult>
     /// node, because its state might have diverged. Default: the exceptions by which parsers reject their input, which
     /// are <see cref="ArgumentException"/>, <see cref="FormatException"/>, <see cref="JsonException"/>,
     /// <see cref="SerializationException"/>, <see cref="EndOfStreamException"/> and <see cref="InvalidDataException"/>.
-    /// Narrow it if <see cref="Apply"/> also reads local files, where these may be a fault of one node.
+    /// Accept fewer types if <see cref="Apply"/> also reads local files, because these exceptions may then occur on one
+    /// node only.
     /// </summary>
     /// <param name="exception">The exception from <see cref="Apply"/>.</param>
     bool IsRefusal(Exception exception) => IsParserException(exception);
@@ -38,22 +41,23 @@ public interface IStateMachine<TResult>
         or JsonException or SerializationException or EndOfStreamException or InvalidDataException;
 
     /// <summary>
-    /// Returns a function that writes a point-in-time view of the state, in the format of <see cref="Save"/>. It runs
-    /// on another thread while later entries are applied, and must not see their changes. The default is null:
-    /// <see cref="Save"/> is called instead, and the node answers nothing until it returns.
+    /// Returns a function that writes a point-in-time view of the state, in the format of <see cref="Save"/>. The
+    /// function runs on another thread while later entries are applied, and must not see their changes. The default is
+    /// null: <see cref="Save"/> is called instead, and the node answers nothing until it returns.
     /// </summary>
     Action<Stream>? Capture() => null;
 
     /// <summary>
-    /// Returns a function that writes bytes which identify the current state; the nodes compare their hashes. It runs
-    /// on another thread, like that of <see cref="Capture"/>. Equal states must give equal bytes, also after
-    /// <see cref="Restore"/> and in another process, so sort what has no order. The default is null: no comparison.
+    /// Returns a function that writes bytes which identify the current state; the nodes compare their hashes. The
+    /// function runs on another thread, like that of <see cref="Capture"/>. Equal states must give equal bytes, also
+    /// after <see cref="Restore"/> and in another process, so sort unordered collections. The default is null: no
+    /// comparison.
     /// </summary>
     Action<Stream>? CaptureDigest() => null;
 
     /// <summary>
-    /// Only nodes with the same number are compared. Default: it identifies the build of this type's assembly, so that
-    /// a rolling upgrade raises no alarm.
+    /// The version of the digest format. Digests are compared only between nodes with the same version. The default
+    /// identifies the build of this type's assembly, so that a rolling upgrade raises no false alarm.
     /// </summary>
     long DigestVersion => BuildOf(GetType());
 

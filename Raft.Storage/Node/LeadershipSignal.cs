@@ -1,6 +1,8 @@
 namespace Raft.Storage;
 
-/// <summary>Signals to a program when its node becomes the leader, and when that ends. Thread-safe.</summary>
+/// <summary>
+/// Signals to a program when its node becomes the leader, and when it stops being the leader. Thread-safe.
+/// </summary>
 internal sealed class LeadershipSignal : IDisposable
 {
     private readonly Lock _lock = new();
@@ -8,7 +10,9 @@ internal sealed class LeadershipSignal : IDisposable
     private CancellationTokenSource? _end;
     private long _term;
 
-    /// <summary>Completes when this node becomes the leader. It is complete while the node leads.</summary>
+    /// <summary>
+    /// Completes when this node becomes the leader. Returns a completed task as long as the node leads.
+    /// </summary>
     public Task<RaftLeadership> Leadership
     {
         get

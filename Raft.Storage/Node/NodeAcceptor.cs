@@ -37,7 +37,9 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
         }
     }
 
-    /// <summary>Stops listening at once, so that a new node can take over, and closes the connections soon.</summary>
+    /// <summary>
+    /// Stops listening at once, so that a new node can bind the address, and closes the connections in the background.
+    /// </summary>
     public void Dispose()
     {
         _listener?.Dispose();

@@ -10,7 +10,7 @@ internal static class NodeBackup
 
     /// <summary>
     /// Copies what a synchronous writer produces to a stream. Only this method touches the destination, so nothing is
-    /// written after it has ended; the writer then fails at its next write.
+    /// written there once its task has completed. A writer that is still running then fails at its next write.
     /// </summary>
     public static async Task CopyAsync(Func<Stream, Task> write, Stream destination, CancellationToken cancellation)
     {
@@ -43,7 +43,7 @@ internal static class NodeBackup
         await Task.Run(() => Restore(options, copy ?? backup), cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>An exception of the writer reaches the reader through the pipe.</summary>
+    /// <summary>Runs the writer. If the writer throws, the exception reaches the reader through the pipe.</summary>
     private static async Task ProduceAsync(Func<Stream, Task> write, PipeWriter writer)
     {
         try
@@ -78,6 +78,6 @@ internal static class NodeBackup
         }
 
         files.Vote(last.Term, votedFor: 0);
-        files.Enter(clusterId, nodeId: 1, isFounding: true); // last: before it the directory is no node's
+        files.Enter(clusterId, nodeId: 1, isFounding: true); // last, so a partial restore is no member
     }
 }

@@ -6,7 +6,10 @@ namespace Raft.Storage;
 /// <summary>Explains, in terms of <see cref="RaftNodeOptions"/>, why a peer's certificate is refused.</summary>
 internal static class NodeCertificates
 {
-    /// <summary>Accepts exactly what the runtime accepts, and keeps the reason of a refusal in the stream.</summary>
+    /// <summary>
+    /// The certificate validation callback. It accepts exactly the certificates that .NET accepts. If it rejects one,
+    /// it attaches the reason to the TLS stream.
+    /// </summary>
     public static bool Validate(object stream, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
     {
         if (errors != SslPolicyErrors.None)

@@ -13,12 +13,12 @@ internal readonly record struct Greeting(string ClusterId, int From, int To, Pee
 /// <summary>A request to change the members. The node that is asked may belong to no cluster.</summary>
 /// <param name="Change">What to do. Before protocol 3 there are only Join and Remove.</param>
 /// <param name="Text">
-/// To join: the address of the new node. Otherwise the cluster id, which senders before protocol 3 leave empty.
+/// For a join, the address of the new node. Otherwise the cluster id, which senders before protocol 3 leave empty.
 /// </param>
 /// <param name="Number">
-/// To join: the protocol version of the new node, which is 0 before protocol 3. Otherwise the id of the member.
+/// For a join, the protocol version of the new node, which is 0 before protocol 3. Otherwise the id of the member.
 /// </param>
-/// <param name="ClusterName">To join: the <see cref="RaftNodeOptions.ClusterName"/> of the new node.</param>
+/// <param name="ClusterName">For a join, the <see cref="RaftNodeOptions.ClusterName"/> of the new node.</param>
 /// <param name="Role">The role of a joining node, or the new role of a member.</param>
 internal readonly record struct MembershipFrame(
     MembershipChange Change, string Text, int Number, string ClusterName = "", MemberRole Role = MemberRole.Voter);
@@ -125,8 +125,8 @@ internal static class NodeCodec
             PeerCodec.Begin(span, p.kind).Put(p.version).End());
 
     /// <summary>
-    /// The protocol version of a peer that has dialled. Its greeting has no field for it, but the first frame after the
-    /// handshake differs between the versions.
+    /// Infers the protocol version of a peer that has connected to this node. The greeting has no version field, but
+    /// each version sends a different first frame after the handshake.
     /// </summary>
     public static int ProtocolOf(byte[] firstFrame) => PeerCodec.Kind(firstFrame) switch
     {
@@ -143,7 +143,7 @@ internal static class NodeCodec
             PeerCodec.Begin(span, a.kind).Put((byte)a.Reply).Put(a.Number).Put(a.text).End());
     }
 
-    /// <summary>Writes the leader's reply to a proposal that an earlier release has forwarded.</summary>
+    /// <summary>Writes the leader's reply to a proposal that a follower of an earlier release has forwarded.</summary>
     public static void WriteTaken(IFrameQueue queue, long number, ProposeResult result, EntryId id) =>
         queue.Append(PeerCodec.HeaderSize + 8 + 1 + 16, (number, result, id), static (span, in t) =>
             PeerCodec.Begin(span, PeerFrame.ProposalTaken).Put(t.number).Put((byte)t.result).Put(t.id).End());

@@ -5,7 +5,7 @@ namespace Raft.Storage;
 /// <summary>An inbound or outbound connection between two nodes, with the operations of its handshake.</summary>
 internal sealed class NodeConnection(Transport transport) : IDisposable
 {
-    // The peer is unknown during the handshake, so it must not be able to make this node buffer much.
+    // The peer is not admitted yet during the handshake, so limit how much it can make this node buffer.
     private const int MaxHandshakeFrame = 4096;
 
     public Transport Transport => transport;
@@ -16,7 +16,9 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
     /// <summary>The time limit for connecting and the handshake.</summary>
     public static TimeSpan HandshakeTimeout(RaftNodeOptions options) => options.Raft.ElectionTimeout * 2;
 
-    /// <summary>Sends the queued frames and waits, so that another writer can take over the connection.</summary>
+    /// <summary>
+    /// Sends the queued frames and waits until they are written, so that another writer can take over the connection.
+    /// </summary>
     public Task FlushAsync(CancellationToken cancellation)
     {
         Queue.Flush();
@@ -79,7 +81,10 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
         transport.Close();
     }
 
-    /// <summary>Closes the connection and releases its input. Only its reader may call this.</summary>
+    /// <summary>
+    /// Closes the connection and releases its receive buffer. Only the task that reads from the connection may call
+    /// this.
+    /// </summary>
     public void Dispose()
     {
         Close();

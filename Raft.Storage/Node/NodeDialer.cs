@@ -65,7 +65,9 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
     /// <summary>Sends a membership request to the node at an address, and returns its reply.</summary>
     /// <param name="address">Where to connect.</param>
     /// <param name="question">The request.</param>
-    /// <param name="sending">Called once the request may reach the other side.</param>
+    /// <param name="sending">
+    /// Called just before the request is written. From then on, a failure leaves the outcome unknown.
+    /// </param>
     /// <param name="cancellation">Abandons the request.</param>
     /// <exception cref="IOException">There is no reply, or the peer is not a node.</exception>
     public async Task<NodeAnswer> AskAsync(

@@ -6,7 +6,8 @@ namespace Raft.Storage;
 internal static class NodeGate
 {
     /// <summary>
-    /// The refusal of a peer that expected another node, or has the receiver's id. It is on the wire.
+    /// The error with which this node refuses a peer that expected another node id here, or that has this node's own
+    /// id. Peers parse this text, so it must not change.
     /// </summary>
     public static string Occupied(int nodeId) => $"node {nodeId} is there";
 

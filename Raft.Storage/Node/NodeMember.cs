@@ -4,13 +4,14 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The host of a <see cref="RaftNode{TResult}"/>'s replica. It turns what Raft decides into work for the state machine
-/// and answers to requests, and handles the frames that only these nodes exchange.
+/// Hosts the replica of a <see cref="RaftNode{TResult}"/>. It passes committed entries and confirmed reads to the apply
+/// loop, fails refused or lost requests, and handles the frames that are specific to RaftNode.
 /// </summary>
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
-    // The marker of a proposal header: 16 bytes that no program writes by chance.
+    // The prefix that identifies a proposal id header at the start of an entry: 16 bytes that no program writes by
+    // chance.
     private static readonly byte[] ProposalMarker =
         [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
 
@@ -28,7 +29,7 @@ internal sealed class NodeMember
     /// <param name="connect">Creates its network.</param>
     /// <param name="loop">Runs its state machine.</param>
     /// <param name="snapshots">Writes and reads its snapshots.</param>
-    /// <param name="logger">For the operator.</param>
+    /// <param name="logger">Receives messages for the operator.</param>
     /// <param name="digests">Computes the digests of its state.</param>
     public NodeMember(
         RaftNodeOptions options, Func<INodeHost, RaftTracing, INodeNetwork> connect, ApplyLoop<StateMachineWork> loop,
@@ -68,7 +69,10 @@ internal sealed class NodeMember
 
     public ProtocolRange Protocol => _protocol.Range;
 
-    /// <summary>Whether a node of an older release is known to rule out <see cref="TokenEntry.Escape"/>.</summary>
+    /// <summary>
+    /// Whether escaped payloads (<see cref="TokenEntry.Escape"/>) must be rejected, because a member is known to speak
+    /// an older protocol that does not understand them.
+    /// </summary>
     public bool ForbidsEscapes => !_protocol.AllowsEscapes
         && Inspect(server => _protocol.IsHeldBack(server.Configuration), false);
 
@@ -81,7 +85,7 @@ internal sealed class NodeMember
     /// <summary>Completes when the node has stopped; faulted if it failed.</summary>
     public Task Ended => _ended.Task;
 
-    /// <summary>Role, term and leader as of the last change. Any thread.</summary>
+    /// <summary>Role, term and leader as of the last change. Thread-safe.</summary>
     public RaftChange State => _isStopped
         ? _driver.State with { Role = RaftRole.Follower, Leader = 0, Reason = "has stopped" } : _driver.State;
 
@@ -90,8 +94,8 @@ internal sealed class NodeMember
             ? (identity.ClusterId, identity.NodeId) : ("", 0);
 
     /// <summary>
-    /// Whether a new cluster still waits for some of its initial members. It accepts no proposal meanwhile, because
-    /// that would be acknowledged with a single copy on disk.
+    /// Whether a new cluster still waits for some of its initial members. It accepts no proposal meanwhile, because the
+    /// entry would be acknowledged with only a single copy on disk.
     /// </summary>
     public bool IsBootstrapping
     {
@@ -128,7 +132,7 @@ internal sealed class NodeMember
         {
             MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.HeaderSize + TokenEntry.HeaderSize,
         };
-        _isMember = true; // only now may others connect, but before Raft dials them
+        _isMember = true; // admit peers from now on; must be set before Raft dials them
         Replica.Start(options, snapshot);
     }
 
@@ -139,22 +143,24 @@ internal sealed class NodeMember
     public T Inspect<T>(Func<RaftServer, T> look, T otherwise) => Replica.Read(look, otherwise);
 
     /// <summary>
-    /// Proposes through the current or the next leader. An accepted request is answered later. Called within a step,
-    /// which must end with <see cref="RaftServer.Replicate"/>.
+    /// Proposes through the current or the next leader. An accepted request is answered later. Called within
+    /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>.
     /// </summary>
-    /// <param name="server">The server of that step.</param>
-    /// <param name="payload">Must not change any more.</param>
-    /// <param name="request">Gets the answer.</param>
+    /// <param name="server">The server that the callback was given.</param>
+    /// <param name="payload">The entry. The caller must not modify it afterwards.</param>
+    /// <param name="request">The request to complete with the result.</param>
     public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
         TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
-        : server.NeedsSnapshot ? ProposeResult.NotLeader // it could not learn the result, so the request waits
+        : server.NeedsSnapshot ? ProposeResult.NotLeader // wait: the snapshot could hide the entry's result
         : _protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload) ? AppendOrForward(server, payload, request)
         : ProposeResult.NotLeader;
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
     public void UpdateProtocol() => Step(server => _protocol.Update(server, IsBootstrapping));
 
-    /// <summary>Dequeues all reads, and requests one confirmation for them. Called within a step.</summary>
+    /// <summary>
+    /// Dequeues all reads, and has the leader confirm them in one round. Called within <see cref="Step"/>.
+    /// </summary>
     public void Read(RaftServer server, Queue<Request> reads)
     {
         _driver.Steps.AdvanceTime(server); // a lease must be checked against the current time
@@ -281,7 +287,10 @@ internal sealed class NodeMember
         Replica.Disconnected(from);
     }
 
-    /// <summary>An outbound connection has ended. That counts only if the peer has no inbound one.</summary>
+    /// <summary>
+    /// Called when an outbound connection has ended. The peer counts as disconnected only if it has no inbound
+    /// connection either.
+    /// </summary>
     void IPeerReceiver.Disconnected(int from)
     {
         if (!_network.HasInbound(from))
@@ -297,10 +306,11 @@ internal sealed class NodeMember
 
     private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)
     {
-        bool goesBehindOthers = _driver.Forwarding.IsAny;
-        if (!goesBehindOthers)
+        bool mustQueueAfterForwarded = _driver.Forwarding.IsAny;
+        if (!mustQueueAfterForwarded)
         {
-            // The driver strips one proposal id header per entry, so a payload that looks like one needs its own.
+            // The driver strips one proposal id header per entry, so a payload that happens to begin with the header's
+            // prefix needs a real header in front of it.
             byte[] entry = payload.AsSpan().StartsWith(ProposalMarker) ? _driver.WithHeader(payload) : payload;
             ProposeResult result = Append(server, entry, out EntryId id);
             if (result == ProposeResult.Accepted)
@@ -322,7 +332,8 @@ internal sealed class NodeMember
 
     /// <summary>
     /// Appends a proposal of a follower of release 0.2.0, which sends no proposal id until it has reached all members.
-    /// The answer names the entry and precedes it on the link, so the follower recognizes the entry when it applies it.
+    /// The reply carries the entry's term and index, and is sent before the entry, so the follower recognizes the entry
+    /// when it applies it.
     /// </summary>
     private void AppendWithoutId(RaftServer server, int from, ref ByteReader reader, bool mayKeepFrame)
     {

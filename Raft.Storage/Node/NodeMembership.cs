@@ -20,8 +20,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     /// <param name="member">The node's replica.</param>
     /// <param name="network">The node's connections.</param>
     /// <param name="startRaft">Starts the replica, once its files have an identity.</param>
-    /// <param name="readBarrier">Performs a linearizable read of nothing.</param>
-    /// <param name="logger">For the operator.</param>
+    /// <param name="readBarrier">Completes once this node has applied everything committed so far.</param>
+    /// <param name="logger">Receives messages for the operator.</param>
     public NodeMembership(
         RaftNodeOptions options, NodeMember member, NodeNetwork network, Action startRaft, Func<Task> readBarrier,
         ILogger logger)
@@ -34,7 +34,10 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     public ClusterMembership Cluster { get; }
 
-    /// <summary>Derived from the replica: a RaftNode without a cluster is always looking for one.</summary>
+    /// <summary>
+    /// Computed from the replica's state, so the setter does nothing. It is never None, because a RaftNode without a
+    /// cluster is always looking for one.
+    /// </summary>
     public MembershipPhase Phase
     {
         get => !_member.Replica.IsStarted || _member.IsBootstrapping ? MembershipPhase.Joining
@@ -48,7 +51,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     private ReplicaFiles Files => _member.Replica.Files!;
 
     /// <summary>
-    /// Starts Raft if the open directory is a member's. A node with damaged files may start empty instead.
+    /// Starts Raft if the open directory belongs to a cluster member. A node with damaged files may start empty
+    /// instead.
     /// </summary>
     /// <param name="isStateUntouched">Whether the state machine is still as it was before the first entry.</param>
     public void Resume(Func<bool> isStateUntouched)
@@ -78,7 +82,9 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         Cluster.Prepare();
     }
 
-    /// <summary>Runs until the node has its place in a cluster, or stops. Call it once the node listens.</summary>
+    /// <summary>
+    /// Runs until the node has bootstrapped or joined a cluster, or stops. Call it once the node listens.
+    /// </summary>
     public async Task RunAsync()
     {
         try
@@ -171,8 +177,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     }
 
     /// <summary>
-    /// Writes the first configuration and waits for the other initial members; a restart in between resumes here. Until
-    /// then nothing is proposed, because a majority of one would be a single disk.
+    /// Writes the first configuration and waits for the other initial members; a restart in between resumes here. No
+    /// proposal is accepted until they have joined, because an entry would be committed with a single copy on disk.
     /// </summary>
     private async Task CompleteBootstrapAsync()
     {
@@ -189,7 +195,10 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         });
     }
 
-    /// <summary>Reports the commit, not the application, so that a slow state machine delays no change.</summary>
+    /// <summary>
+    /// Calls back when the entry is committed, without waiting for it to be applied, so that a slow state machine does
+    /// not delay membership changes.
+    /// </summary>
     private async Task ReportCommitAsync(EntryId entry, Action<ProposalFate> done)
     {
         long deadline = Platform.TickCount + (long)Cluster.Options.RequestTimeout.TotalMilliseconds;
@@ -199,7 +208,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
         done(fate ?? ProposalFate.Unknown);
 
-        // Within the entry's term, no other leader can have replaced it.
+        // While the term is still the entry's, no other leader can have overwritten the entry, so the commit index
+        // tells whether it is committed.
         ProposalFate? FateOf(RaftServer server) => server.Term != entry.Term ? ProposalFate.Unknown
             : server.Cursors.Committed >= entry.Index ? ProposalFate.Committed
             : server.Role != RaftRole.Leader ? ProposalFate.Unknown

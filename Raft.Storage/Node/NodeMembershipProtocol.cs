@@ -6,9 +6,9 @@ namespace Raft.Storage;
 /// Translates between <see cref="ClusterMembership"/> and the frames of <see cref="NodeCodec"/>, in both directions.
 /// </summary>
 /// <remarks>
-/// Release 0.2.0 has no request for a node's state. A request to remove node 0 serves as one, because it changes
-/// nothing on any release: an old node's reply shows whether it has a cluster, and a new node replies with its whole
-/// state.
+/// Release 0.2.0 has no request for a node's state. A request to remove node 0 is used instead, because that request
+/// changes nothing on any release: an old node's reply shows whether it has a cluster, and a new node replies with its
+/// whole state.
 /// </remarks>
 /// <param name="dialer">Connects to other nodes.</param>
 /// <param name="member">This node.</param>
@@ -16,7 +16,7 @@ namespace Raft.Storage;
 internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember member, Func<ClusterMembership> membership)
     : IMembershipProtocol
 {
-    // The reply for a change that is appended but not committed. It is on the wire and never changes.
+    // The reply for a change that is appended but not committed. Peers parse this text, so it must not change.
     private const string InDoubt = "the members are being changed";
 
     private static readonly MembershipFrame StateRequest = new(MembershipChange.Remove, "", 0);
@@ -25,7 +25,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
 
     public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
     {
-        // A node need not be able to reach itself. Seeds are not compared, because release 0.2.0 let them differ.
+        // Answer for this node locally: it may be unable to reach its own address. Seeds are not compared, because
+        // release 0.2.0 let them differ.
         if (HostPort.AreSame(address, dialer.OwnAddress))
             return membership().BootstrapState with { Seeds = null };
 
@@ -50,7 +51,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     {
         try
         {
-            // A connection for long frames does not replace the main one at the other side.
+            // Probe on the lane for long frames, so that the peer does not replace its main connection from this node.
             (await dialer.ConnectAsync(nodeId, address, PeerLane.Long, cancellationToken).ConfigureAwait(false))
                 .Transport.Close();
             return true;
@@ -61,7 +62,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         }
         catch (Exception exception) when (LinkFailures.IsExpected(exception))
         {
-            // A node refuses a peer that has its own id, but that refusal identifies it.
+            // A node refuses a connection from a peer with the same node id. The error names that id, which still
+            // proves that the expected node is at the address.
             return exception.Message == NodeGate.Occupied(nodeId)
                 ? true : throw new IOException(LinkFailures.ReasonOf(exception), exception);
         }
@@ -125,7 +127,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         };
     }
 
-    /// <summary>A repeated removal succeeds once the first one is committed.</summary>
+    /// <summary>
+    /// Answers a request about a node that is not a member. A repeated removal succeeds once the original removal is
+    /// committed.
+    /// </summary>
     private static NodeAnswer AnswerForUnknown(RaftServer server, MembershipFrame question)
     {
         int id = question.Number;
@@ -135,7 +140,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             : new(NodeReply.Later, InDoubt);
     }
 
-    /// <summary>The answer to a request that is meant for another cluster or release; otherwise null.</summary>
+    /// <summary>
+    /// Returns the answer that rejects a request, if its cluster or protocol version does not match this node's;
+    /// otherwise null.
+    /// </summary>
     private NodeAnswer? Screen(in MembershipFrame question)
     {
         string clusterId = member.Identity.ClusterId;
@@ -149,13 +157,15 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
                     NodeReply.Refused, ClusterNames.Mismatch(options.Terms, options.ClusterName, question.ClusterName));
             }
 
-            // Releases 0.1.0 and 0.2.0 both send version 0. The first is refused when it connects.
+            // Releases 0.1.0 and 0.2.0 both send version 0, so assume 0.2.0. A node of 0.1.0 is refused later, when it
+            // connects as a peer.
             if (protocol.RefusalOf(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)
                 return new(NodeReply.Refused, $"the joining node is refused: {reason}");
         }
         else if (question.Text.Length > 0 ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion)
         {
-            // Node ids repeat between clusters, and another cluster may listen at a former member's address.
+            // The request may come from another cluster, if this node listens at the address of one of its former
+            // members. Node ids repeat between clusters, so the request would affect the wrong node.
             return new(NodeReply.Later, "it belongs to another cluster");
         }
 

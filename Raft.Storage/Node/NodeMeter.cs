@@ -30,7 +30,7 @@ internal sealed class NodeMeter : IDisposable
     public NodeMeter(RaftNodeOptions options, Func<RaftStatus?> status, Func<long> logSize, DiskScrubber scrubber)
     {
         _options = options;
-        string name = options.IsWarmUp ? "Raft.Storage.Rehearsal" : "Raft.Storage"; // which no collector reads
+        string name = options.IsWarmUp ? "Raft.Storage.Rehearsal" : "Raft.Storage"; // warm-up is not collected
         _meter = new Meter(name, version: null, tags: [new("raft.node", options.Address)]);
         _calls = _meter.CreateHistogram(
             "raft.call.duration", "s", "How long proposals, reads and backups took, and whether they were answered.",

@@ -10,13 +10,13 @@ namespace Raft.Storage;
 /// one file, so that no crash can separate them.
 /// </summary>
 /// <remarks>
-/// Little-endian: a marker (8 bytes), the cluster id (32), the last entry's term, index and time (8 each), the length
-/// of the configuration (4), the configuration, the content that the marker announces
+/// Little-endian: a magic number (8 bytes), the cluster id (32), the last entry's term, index and time (8 each), the
+/// length of the configuration (4), the configuration, the content, whose kind the magic number's last digit gives
 /// (<see cref="NodeSnapshotContent"/>), and the first 8 bytes of the SHA-256 of all that.
 /// </remarks>
 internal static class NodeSnapshot
 {
-    private const ulong FirstMark = 0x3130_504E_5354_4652; // "RFTSNP01", whose last digit is 1 + the content
+    private const ulong FirstMark = 0x3130_504E_5354_4652; // "RFTSNP01"; last digit = 1 + NodeSnapshotContent
     private const int DigitShift = 48;
     private const int HeadSize = 8 + Metadata.MaxClusterIdLength + (3 * 8) + 4;
     private const int ChecksumSize = 8;
@@ -59,9 +59,9 @@ internal static class NodeSnapshot
         byte[] head = new byte[HeadSize];
         file.Position = 0;
         file.ReadExactly(head);
-        ulong beyond = BinaryPrimitives.ReadUInt64LittleEndian(head) - FirstMark;
-        content = (NodeSnapshotContent)(beyond >> DigitShift);
-        if (beyond != (ulong)content << DigitShift || !Enum.IsDefined(content))
+        ulong markOffset = BinaryPrimitives.ReadUInt64LittleEndian(head) - FirstMark;
+        content = (NodeSnapshotContent)(markOffset >> DigitShift);
+        if (markOffset != (ulong)content << DigitShift || !Enum.IsDefined(content))
             throw new SnapshotDamagedException(path, "is not a snapshot of a RaftNode, or comes from a newer version");
 
         byte[] stored = new byte[ChecksumSize];

@@ -8,7 +8,7 @@ public static class RaftNode
 {
     /// <summary>
     /// Starts a node: restores its state and begins to listen. It bootstraps or joins its cluster in the background,
-    /// and calls wait for that.
+    /// and calls on the node wait until it is a member.
     /// </summary>
     /// <param name="options">The node's settings.</param>
     /// <param name="stateMachine">The state machine, in its initial state.</param>
@@ -135,7 +135,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public bool IsLeader => _member.State.Role == RaftRole.Leader;
 
     /// <summary>
-    /// Whether this node has its role, reaches the leader, and has caught up since the last election. Never blocks.
+    /// Whether this node is a member that awaits no promotion, reaches the leader, and has caught up since the last
+    /// election. Never blocks.
     /// </summary>
     public bool IsReady => _membership.Cluster.Readiness.Obstacle is null;
 
@@ -211,8 +212,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         QueueReadAsync(read, isLocal: true, cancellationToken);
 
     /// <summary>
-    /// Streams every entry that this node applies from now on, in order. Called within the function of
-    /// <see cref="ReadAsync"/> or <see cref="ReadLocalAsync"/>, it begins right after the state that the function sees.
+    /// Streams every entry that this node applies from now on, in order. If it is called within the function passed to
+    /// <see cref="ReadAsync"/> or <see cref="ReadLocalAsync"/>, the stream begins with the first entry after the state
+    /// that the function sees.
     /// </summary>
     /// <param name="cancellationToken">Ends the subscription.</param>
     /// <returns>A stream that can be enumerated once; leaving the loop ends the subscription. It throws a
@@ -230,9 +232,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken = default)
     {
         EnsureRunning();
-        Task<RaftLeadership> taken = _member.Leadership.Leadership;
-        await Task.WhenAny(taken, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
-        return Completion.IsCompleted ? throw Stopped() : await taken.ConfigureAwait(false);
+        Task<RaftLeadership> elected = _member.Leadership.Leadership;
+        await Task.WhenAny(elected, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
+        return Completion.IsCompleted ? throw Stopped() : await elected.ConfigureAwait(false);
     }
 
     /// <summary>Transfers leadership to another member. Returns once this node is not the leader.</summary>
@@ -243,7 +245,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         EnsureRunning();
         _requests.Submit(); // earlier proposals are appended before the transfer blocks the log
-        using Deadline patience = new(_options, cancellationToken);
+        using Deadline deadline = new(_options, cancellationToken);
         do
         {
             if (!IsLeader)
@@ -256,7 +258,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
             _ = _membership.Cluster.TransferLeadershipAsync(0); // refused while an earlier attempt is in progress
         }
-        while (await MayRetryAsync(patience).ConfigureAwait(false));
+        while (await MayRetryAsync(deadline).ConfigureAwait(false));
 
         throw Unavailable("no other member took over");
     }
@@ -305,7 +307,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         catch (Exception exception) when (_member.WasRemoved
             && exception is RaftUnavailableException or RaftOutcomeUnknownException)
         {
-            // Another node has reported the removal first, which stopped this one.
+            // A peer reported the removal before the leader's reply arrived, and that report has stopped this node.
         }
 
         _member.Fail(null);
@@ -332,7 +334,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public async Task RecoverAloneAsync(CancellationToken cancellationToken = default)
     {
         EnsureHasState();
-        using Deadline patience = new(_options, cancellationToken);
+        using Deadline deadline = new(_options, cancellationToken);
         bool isMember = false;
         do
         {
@@ -349,7 +351,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             if (isMember && Status is { Role: RaftRole.Leader } status && _loop.AppliedIndex >= status.Cursors.Last)
                 return;
         }
-        while (await MayRetryAsync(patience).ConfigureAwait(false));
+        while (await MayRetryAsync(deadline).ConfigureAwait(false));
 
         throw isMember ? OutcomeUnknown("The recovery") : Unavailable("the recovery could not begin");
     }
@@ -391,7 +393,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         async Task WriteAsync(Stream stream)
         {
-            // Not cancellable: this task must not end while the state machine still writes to the stream.
+            // The read is not cancellable: this task must not end while the state machine still writes to the stream.
             Action? writeView = await ReadAsync(
                 () =>
                 {
@@ -429,7 +431,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
             return;
 
-        _requests.Submit(); // calls that began earlier get the same outcome whether or not they were batched
+        _requests.Submit(); // submit the queued calls first, so that batching does not change their outcome
         lock (_opening)
             _member.Dispose();
 
@@ -456,7 +458,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
-    /// Ends watches and background work as soon as the node stops, which may be long before disposal.
+    /// Ends <see cref="Watch"/> subscriptions and background work as soon as the node stops, which may be long before
+    /// disposal.
     /// </summary>
     private async Task OnStoppedAsync()
     {
@@ -578,12 +581,14 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             : TokenEntry.Wrap(given, payload);
     }
 
-    /// <summary>Sends a request to the leader until it is settled, or the timeout has passed.</summary>
+    /// <summary>
+    /// Sends a request to the leader until it succeeds, is refused for good, or the timeout has passed.
+    /// </summary>
     private async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
     {
         EnsureRunning();
 
-        // The member concerned is asked last, because it may be down.
+        // The member that the request is about is contacted last, because it may be down.
         string[] members = [.. Members.OrderBy(member => member.Id == request.NodeId).Select(member => member.Address)];
         MembershipClient client = _membership.Cluster.NewClient(request);
         MembershipReply? reply = null;
@@ -593,10 +598,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping);
         try
         {
-            using Deadline patience = new(_options, ended.Token);
+            using Deadline deadline = new(_options, ended.Token);
             if (members.Length > 0)
             {
-                await patience.WaitAsync(async limit =>
+                await deadline.WaitAsync(async limit =>
                     reply = await client.SendUntilSettledAsync(members, limit).ConfigureAwait(false))
                     .ConfigureAwait(false);
             }
@@ -643,7 +648,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         !Completion.IsCompleted && await patience.DelayAsync(RetryPause).ConfigureAwait(false)
         && !Completion.IsCompleted;
 
-    /// <summary>Checked only when a call begins: a pending call never gets an ObjectDisposedException.</summary>
+    /// <summary>
+    /// Throws if the node is disposed or has stopped. It is checked only when a call begins, so a pending call never
+    /// gets an ObjectDisposedException.
+    /// </summary>
     private void EnsureRunning()
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);

@@ -28,7 +28,10 @@ public sealed class RaftEntryFailedException(long index, Exception cause) : Exce
     public long Index { get; } = index;
 }
 
-/// <summary>A watch cannot continue without a gap, or its node has stopped. Read the state, and watch again.</summary>
+/// <summary>
+/// A subscription from <see cref="RaftNode{TResult}.Watch"/> has ended, because it would have missed entries or its
+/// node has stopped. Read the state, and watch again.
+/// </summary>
 public sealed class RaftWatchEndedException(string reason) : Exception($"The watch has ended: {reason}.");
 
 /// <summary>

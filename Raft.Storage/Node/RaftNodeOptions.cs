@@ -15,7 +15,8 @@ public sealed record RaftNodeOptions
     private const long DefaultMaxUncommittedBytes = 64 * 1024 * 1024;
     private const int MaxClusterNameLength = 255;
 
-    // The longest delay that a timer accepts, and a bound for Raft's intervals, multiples of which go into timers.
+    // MaxTimeout is the longest delay that a timer accepts. MaxInterval is lower, because timers are set to multiples
+    // of Raft's intervals.
     private static readonly TimeSpan MaxTimeout = TimeSpan.FromMilliseconds(uint.MaxValue - 1);
     private static readonly TimeSpan MaxInterval = TimeSpan.FromDays(5);
 
@@ -39,8 +40,9 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The name of the cluster, the same on all its nodes. A node joins only nodes with the same name, so that a wrong
-    /// address in <see cref="Members"/> cannot merge two clusters. It is compared only when a node joins, and release
-    /// 0.2.0 admits no node that has one. At most 255 characters. Default: empty, which matches only empty.
+    /// address in <see cref="Members"/> cannot merge two clusters. It is compared only when a node joins, and a cluster
+    /// of release 0.2.0 admits no node with a cluster name. At most 255 characters. Default: empty, which matches only
+    /// empty.
     /// </summary>
     public string ClusterName { get; init; } = "";
 
@@ -51,8 +53,9 @@ public sealed record RaftNodeOptions
     public MemberRole Role { get; init; }
 
     /// <summary>
-    /// The address of the member that should lead whenever it is healthy; the same on all nodes. It gets leadership
-    /// back after three election timeouts, and waits twice as long each time it loses it again. Default: none.
+    /// The address of the member that should lead whenever it is healthy; the same on all nodes. That member gets
+    /// leadership back once it has been healthy for three election timeouts. The wait doubles each time it loses
+    /// leadership again. Default: none.
     /// </summary>
     public string? PreferredLeader { get; init; }
 
@@ -63,8 +66,9 @@ public sealed record RaftNodeOptions
     public TimeSpan RemoveDeadAfter { get; init; }
 
     /// <summary>
-    /// Keeps the cluster on the protocol of the previous release, so that its nodes can be rolled back. Otherwise that
-    /// is possible only until the last member is upgraded. It does not undo an upgrade. Default: false.
+    /// Keeps the cluster on the protocol of the previous release, so that its nodes can be rolled back. Without this
+    /// setting, a rollback is possible only until the last member is upgraded. The setting does not undo a completed
+    /// upgrade. Default: false.
     /// </summary>
     public bool AllowDowngrade { get; init; }
 
@@ -105,8 +109,8 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// Indexes of entries that are not applied, because the state machine fails at them
-    /// (<see cref="RaftEntryFailedException.Index"/>). Stop all nodes, start them with the same list, and keep it.
-    /// Default: none.
+    /// (<see cref="RaftEntryFailedException.Index"/>). Stop all nodes, restart them with the same list, and keep the
+    /// list for all later starts. Default: none.
     /// </summary>
     public IReadOnlyCollection<long> SkippedEntries { get; init; } = [];
 
@@ -164,7 +168,7 @@ public sealed record RaftNodeOptions
     /// </summary>
     public RaftTransport? Transport { get; init; }
 
-    /// <summary>Draws election timeouts.</summary>
+    /// <summary>Randomizes election timeouts.</summary>
     internal Random Random { get; init; } = new();
 
     /// <summary>False for a simulator, which runs everything itself.</summary>
@@ -176,7 +180,7 @@ public sealed record RaftNodeOptions
     /// <summary>Whether the node runs only to warm up the JIT compiler: see <see cref="JitWarmUp{TResult}"/>.</summary>
     internal bool IsWarmUp { get; init; }
 
-    /// <summary>Is shown each entry before the state machine applies it.</summary>
+    /// <summary>Called with each entry before the state machine applies it.</summary>
     internal Action<LogEntry>? EntryObserver { get; init; }
 
     /// <summary>The protocol version that the node offers; a test may set that of an earlier release.</summary>
@@ -190,8 +194,8 @@ public sealed record RaftNodeOptions
     internal IDisk? Disk { get; init; }
 
     /// <summary>
-    /// The log growth that triggers the next snapshot after one of this size (thesis, 5.1.2). Waiting for the
-    /// snapshot's full size wrote less in measurements, but made pauses longer.
+    /// The log growth that triggers the next snapshot, given the size of the latest one (thesis, 5.1.2). In
+    /// measurements, waiting until the log is as large as the snapshot wrote fewer bytes, but made pauses longer.
     /// </summary>
     internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(LeastInterval, snapshot / 4);
 

@@ -12,7 +12,7 @@ namespace Raft.Storage;
 /// <remarks>
 /// A connection must deliver bytes in order, and fail when its peer has become unreachable. The transport is
 /// responsible for authentication and encryption: whoever can connect can read and change the replicated state. The
-/// node completes both directions of a pipe when it has finished with it.
+/// node completes both directions of a pipe when it no longer needs the connection.
 /// </remarks>
 public abstract class RaftTransport
 {

@@ -26,9 +26,9 @@ internal enum Verdict
 /// Answering is cheap and safe under any lock: the caller's continuation runs later, on the thread pool.
 /// </summary>
 /// <remarks>
-/// Successful proposals are pooled, so an answered request must not be answered again, except by a node that is
-/// stopping. The methods are thread-safe. The settable properties belong to the <see cref="RequestQueue"/>, under its
-/// lock.
+/// Successful proposals are pooled, so a request that has been answered may already serve another call. It must not be
+/// answered again, except by a node that is stopping. The methods are thread-safe. Only the <see cref="RequestQueue"/>
+/// sets the properties, under its lock.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
@@ -54,10 +54,12 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>The queue that completes the caller's task. Null in the simulator, which polls the verdict.</summary>
     public RequestQueue? Queue { get; set; }
 
-    /// <summary>The request's place in the queue's deadline list. It is unlinked once it has expired.</summary>
+    /// <summary>
+    /// The request's node in the queue's deadline list. It is removed from the list when the request expires.
+    /// </summary>
     public LinkedListNode<Request> DeadlineNode { get; }
 
-    /// <summary>On the node's monotonic clock.</summary>
+    /// <summary>When the request expires, on the node's monotonic clock.</summary>
     public TimeSpan Deadline { get; set; }
 
     public CancellationToken Cancellation { get; set; }
@@ -72,10 +74,14 @@ internal abstract class Request : IThreadPoolWorkItem
     /// </summary>
     public bool HasToken { get; set; }
 
-    /// <summary>Whether any attempt of a proposal had an unknown outcome. A later refusal does not undo that.</summary>
+    /// <summary>
+    /// Whether any attempt of a proposal had an unknown outcome. The flag stays set if a later attempt is refused.
+    /// </summary>
     public bool MayBeApplied { get; set; }
 
-    /// <summary>Marks the request as about to take effect. False if it was withdrawn, and must not.</summary>
+    /// <summary>
+    /// Marks the request as about to take effect. Returns false if it was withdrawn, and so must not be executed.
+    /// </summary>
     public bool TryBegin() => Interlocked.CompareExchange(ref _phase, Begun, Waiting) != Withdrawn;
 
     /// <summary>Prevents the request from taking effect. False if it has already begun.</summary>
@@ -91,10 +97,14 @@ internal abstract class Request : IThreadPoolWorkItem
         }
     }
 
-    /// <summary>Answers that the attempt's outcome cannot be determined.</summary>
+    /// <summary>
+    /// Answers that the attempt's outcome is unknown. Has no effect on a read whose function has already started.
+    /// </summary>
     public virtual void Lose() => Abandon();
 
-    /// <summary>Like <see cref="Lose"/>, but also ends the wait for a read function that is running.</summary>
+    /// <summary>
+    /// Answers that the attempt's outcome is unknown, even if a read function is running. Used for cancellation.
+    /// </summary>
     public void Abandon()
     {
         if (TryAnswer(Verdict.Unknown))
@@ -134,7 +144,10 @@ internal class Request<T> : Request
     /// <summary>The result, if the verdict is <see cref="Verdict.Done"/>.</summary>
     public T Value { get; private set; } = default!;
 
-    /// <summary>The caller's task. It must be read before the request can be answered.</summary>
+    /// <summary>
+    /// The caller's task. Read this property before queuing the request, because the first read creates the task and is
+    /// not thread-safe.
+    /// </summary>
     public Task<T> Task => _source.Task;
 
     public void Complete(T value)
@@ -183,7 +196,10 @@ internal sealed class ReadRequest<T>(Func<T> read) : Request<T>
 {
     public override bool IsRead => true;
 
-    /// <summary>A function that has begun delivers its own result, because "nothing was done" would be false.</summary>
+    /// <summary>
+    /// Fails the read only if its function has not started. Once it has, the caller gets the function's result, because
+    /// an error that says "nothing was done" would be false.
+    /// </summary>
     public override void Lose()
     {
         if (TryWithdraw())

@@ -30,7 +30,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
     private const int MaxPooled = 4096;
 
-    // Real time, so that a test cluster answers while its own time stands still.
+    // Measured in real time, so that requests are retried even while a test does not advance its fake clock.
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
     private readonly NodeMember _member;
@@ -57,9 +57,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private bool _isRetryTimerSet;
     private bool _isStopped;
 
-    /// <param name="member">Takes the requests.</param>
+    /// <param name="member">The replica host to which the requests are submitted.</param>
     /// <param name="options">The node's timeout and clock.</param>
-    /// <param name="tryReadLocally">Hands a local read to the state machine; false if there is none yet.</param>
+    /// <param name="tryReadLocally">Hands a local read to the state machine; false if Raft has not started yet.</param>
     /// <param name="describeFailure">Creates the exception for a request that is abandoned.</param>
     public RequestQueue(
         NodeMember member, RaftNodeOptions options, Func<Request, bool> tryReadLocally,
@@ -88,7 +88,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             Request<TResult> request = _pool.TryPop(out Request? idle) ? (Request<TResult>)idle : new();
             (request.Entry, request.HasToken, request.MayBeApplied) = (entry, hasToken, false);
             task = request.Task;
-            request.Reset(); // last, because a stopping apply loop may answer it through a stale reference
+            request.Reset(); // last: a stopping apply loop may answer this pooled request via a stale reference
             submitsNow = Add(request, cancellation);
         }
 
@@ -120,13 +120,13 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         _member.Step(_submit);
         lock (_lock)
         {
-            // Requests are left if they are blocked, if the node has no Raft server, or if they have just arrived.
+            // Requests remain queued if they are blocked, if Raft is not running, or if they arrived after the step.
             if (_proposals.Count + _reads.Count > 0)
                 ScheduleRetry();
         }
     }
 
-    /// <summary>Ends a request that has its final answer.</summary>
+    /// <summary>Removes a request that has its final answer, and returns it to the pool if it can be reused.</summary>
     public void Remove(Request request)
     {
         lock (_lock)
@@ -167,7 +167,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     }
 
     /// <summary>
-    /// Refuses all requests that were not submitted. The node itself answers the others when it stops.
+    /// Refuses all requests that were not submitted. The node answers the submitted requests when it stops.
     /// </summary>
     public void Dispose()
     {
@@ -306,7 +306,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
                     request.Lose();
             }
 
-            // Timers count whole milliseconds; rounding down would make this one spin.
+            // Timers count whole milliseconds; rounding down would make the deadline timer fire early, again and again.
             _isDeadlineTimerSet = !_isStopped && _byDeadline.First?.Value is { } next && _deadlineTimer.Change(
                 TimeSpan.FromMilliseconds(Math.Ceiling((next.Deadline - now).TotalMilliseconds)),
                 Timeout.InfiniteTimeSpan);
@@ -341,7 +341,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         }
     }
 
-    /// <summary>Keeps expired requests from piling up while there is no Raft server to take them.</summary>
+    /// <summary>Keeps expired requests from piling up while Raft is not running.</summary>
     private static void DropAnswered(Queue<Request> queue)
     {
         while (queue.TryPeek(out Request? request) && request.Verdict != Verdict.Pending)

@@ -14,12 +14,12 @@ internal sealed record StateCopy(
 /// <summary>Which of the node's own tables precede the state machine's bytes.</summary>
 internal enum NodeSnapshotContent
 {
-    /// <summary>None.</summary>
+    /// <summary>No table: only the state machine's bytes.</summary>
     State,
 
-    /// <summary>The results of entries with a token.</summary>
+    /// <summary>The results of entries with an idempotency token.</summary>
     ResultsAndState,
 
-    /// <summary>The applied proposals, and those results.</summary>
+    /// <summary>The ids of the applied proposals, then the results of entries with an idempotency token.</summary>
     ProposalsResultsAndState,
 }

@@ -7,8 +7,10 @@ namespace Raft.Storage;
 
 /// <summary>Hashes what <see cref="IStateMachine{TResult}.CaptureDigest"/> writes, on a thread of its own.</summary>
 /// <param name="machine">The program's state machine.</param>
-/// <param name="obstacle">Returns why the state is not that of the last applied entry, or null.</param>
-/// <param name="isSupportedByAll">Returns <see cref="IsSupportedByAll"/>.</param>
+/// <param name="obstacle">
+/// Returns why no digest can be taken now, because the state does not match the last applied entry; otherwise null.
+/// </param>
+/// <param name="isSupportedByAll">Returns whether all members run a release that can compare digests.</param>
 /// <param name="options">The node's settings.</param>
 /// <param name="logger">Reports a digest that has failed.</param>
 internal sealed class StateMachineDigests<TResult>(
@@ -49,7 +51,9 @@ internal sealed class StateMachineDigests<TResult>(
             CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
     }
 
-    /// <summary>A digest changes nothing, so its failure is no reason to stop the node.</summary>
+    /// <summary>
+    /// Runs an action and logs its exception. Computing a digest changes no state, so a failure need not stop the node.
+    /// </summary>
     private void Try(Action action)
     {
         try

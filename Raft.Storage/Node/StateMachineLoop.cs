@@ -62,7 +62,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     {
         Enqueue(StateMachineWork.Read(read));
         if (_isStopped)
-            read.Lose(); // the unfinished requests may have been failed already
+            read.Lose(); // the loop may have failed its queue before this read was added
 
         Signal();
     }
@@ -126,7 +126,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     }
 
     /// <summary>
-    /// Waits for the thread to end. It is abandoned if it hangs in Apply or a read, after which it touches no file.
+    /// Waits for the thread to end. If the thread hangs in Apply or in a read function, it is abandoned. That is safe
+    /// because it touches no file once it returns.
     /// </summary>
     private void JoinUnlessStuck()
     {
@@ -171,7 +172,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
     }
 
-    /// <summary>Recovers the token of an entry that the state machine's own database holds already.</summary>
+    /// <summary>
+    /// Handles an entry that the state machine's own database already contains. The entry is not applied again, but its
+    /// idempotency token and result are restored, so that retries are still recognized.
+    /// </summary>
     private void Replay(in LogEntry entry)
     {
         if (entry.Type == EntryType.Application && !_passedOver.Contains(entry.Index)
@@ -195,11 +199,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
             return;
         }
 
-        LogEntry proper = entry with { Payload = payload };
-        _observer?.Invoke(proper);
+        LogEntry unwrapped = entry with { Payload = payload };
+        _observer?.Invoke(unwrapped);
         try
         {
-            result = _machine.Apply(proper);
+            result = _machine.Apply(unwrapped);
         }
         catch (Exception exception) when (_machine.IsRefusal(exception))
         {
@@ -218,7 +222,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
 
         SetApplied(entry.Id, entry.Time);
-        _watchers.Publish(proper, result);
+        _watchers.Publish(unwrapped, result);
         waiter?.Complete(result);
     }
 }

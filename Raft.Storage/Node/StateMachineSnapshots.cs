@@ -4,8 +4,9 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the applied proposals, the results of
-/// entries with a token, and the program's state, within the frame of <see cref="NodeSnapshot"/>.
+/// The content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the ids of the applied proposals, the
+/// results of entries with an idempotency token, and the program's state. <see cref="NodeSnapshot"/> adds the header
+/// and the checksum.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
     IStateMachine<TResult> machine, DurableState<TResult>? durable, TokenResults<TResult> results,
@@ -50,7 +51,9 @@ internal sealed class StateMachineSnapshots<TResult>(
     }
 
     /// <summary>Writes a backup of the current state. Called on the apply loop.</summary>
-    /// <returns>Null if it is written; otherwise the function that writes it, on any thread.</returns>
+    /// <returns>
+    /// Null if the backup has been written; otherwise a function that writes it, and may run on any thread.
+    /// </returns>
     public Action? BackUp(Stream destination)
     {
         ApplyLoop loop = replica().Loop;
@@ -94,16 +97,16 @@ internal sealed class StateMachineSnapshots<TResult>(
         RaftSnapshot snapshot = NodeSnapshot.Read(
             file, store.Path, Files.Identity.ClusterId, out Stream state, out NodeSnapshotContent content);
         if (!replica().IsStarted)
-            Files.Restart(snapshot); // fails now if the log does not fit, while the state machine is still untouched
+            Files.Restart(snapshot); // throws on a log mismatch, before the state machine is touched
 
         HasLoaded = true;
         Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
-        StreamPart own = new(state, state.Position, state.Length - state.Position);
+        StreamPart machineState = new(state, state.Position, state.Length - state.Position);
         if (durable is null)
-            machine.Restore(own);
+            machine.Restore(machineState);
         else if (durable.CheckpointIndex < snapshot.Id.Last.Index || replica().Digests.IsDiverged)
-            durable.Restore(own, snapshot.Id.Last);
+            durable.Restore(machineState, snapshot.Id.Last);
 
         return snapshot;
     }

@@ -16,11 +16,11 @@ internal enum StateMachineActivity
 
 /// <summary>
 /// Notices a call into the state machine that does not return. Heartbeats are sent by other threads, so such a node
-/// would stay the leader without a word while it answers nothing.
+/// would otherwise remain the leader, and log nothing, while it answers no request.
 /// </summary>
 /// <remarks>
 /// The state machine thread only counts its steps, and the node's tick samples the count, so applying an entry reads no
-/// clock. Durations are real time: a hang does not follow the time provider of a test.
+/// clock. Durations are real time: a hang must be detected even if a test does not advance its fake clock.
 /// </remarks>
 internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
 {
@@ -34,10 +34,10 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
     private long _since;
     private long _nextWarning;
 
-    /// <summary>The current activity. Any thread.</summary>
+    /// <summary>The current activity. Thread-safe.</summary>
     public StateMachineActivity Activity => _activity;
 
-    /// <summary>The current activity, for messages; null when idle. Any thread.</summary>
+    /// <summary>The current activity, for messages; null when idle. Thread-safe.</summary>
     public string? Description => _activity switch
     {
         StateMachineActivity.Applying => string.Create(
@@ -57,8 +57,8 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
     }
 
     /// <summary>
-    /// Warns of a step that has exceeded the timeout, and transfers leadership; again after each further timeout. Under
-    /// the consensus lock.
+    /// If the current step has exceeded the timeout, logs a warning and transfers leadership, and repeats both after
+    /// each further timeout. Called under the consensus lock.
     /// </summary>
     public void Check(RaftServer server)
     {

@@ -40,7 +40,8 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
 
     /// <summary>
     /// Where a node listens by default. Debian maps the machine's own name to 127.0.1.1 in /etc/hosts, which other
-    /// machines cannot reach; they resolve the name to an address that cannot be known here.
+    /// machines cannot reach. They resolve the name to an address that this node cannot know, so in that case the node
+    /// listens on all addresses.
     /// </summary>
     internal static IPAddress ListenAddress(string host, IPAddress[] resolved, string machineName)
     {
@@ -107,7 +108,10 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
         return transport;
     }
 
-    /// <summary>Downloads are disabled, because fetching a certificate would delay the handshake.</summary>
+    /// <summary>
+    /// Trusts only the configured authorities. Downloads are disabled, because fetching a certificate would delay the
+    /// handshake.
+    /// </summary>
     private X509ChainPolicy Policy()
     {
         X509ChainPolicy policy = new()

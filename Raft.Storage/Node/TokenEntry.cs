@@ -1,14 +1,18 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The header of an entry with an idempotency token: a 16-byte marker and the 16-byte token, followed by the payload.
-/// A payload without a token that itself begins with the marker is escaped: it gets a header with a reserved token.
+/// The header of an entry with an idempotency token: a fixed 16-byte magic prefix and the 16-byte token, followed by
+/// the payload. A payload without a token that itself begins with that prefix is escaped: it gets a header with a
+/// reserved token.
 /// </summary>
 internal static class TokenEntry
 {
     public const int HeaderSize = 2 * Size;
 
-    /// <summary>The reserved token: the entry has no token. Since <see cref="NodeCodec.EscapesVersion"/>.</summary>
+    /// <summary>
+    /// The reserved token of an escaped entry, which means "no token". Supported since
+    /// <see cref="NodeCodec.EscapesVersion"/>.
+    /// </summary>
     public static readonly Guid NoToken = new("5d0f3c7a-91be-0e42-36a8-c4d7720be91f");
 
     private const int Size = 16;
@@ -18,7 +22,10 @@ internal static class TokenEntry
 
     public static byte[] Wrap(Guid token, ReadOnlySpan<byte> payload) => [.. Mark, .. token.ToByteArray(), .. payload];
 
-    /// <summary>Copies a payload without a token, so that <see cref="TryRead"/> returns it unchanged.</summary>
+    /// <summary>
+    /// Encodes a payload that has no token. It is escaped if necessary, so that <see cref="TryRead"/> returns it
+    /// unchanged.
+    /// </summary>
     public static byte[] Escape(ReadOnlySpan<byte> payload) =>
         HasHeader(payload) ? Wrap(NoToken, payload) : payload.ToArray();
 

@@ -3,8 +3,9 @@ using System.Diagnostics.CodeAnalysis;
 namespace Raft.Storage;
 
 /// <summary>
-/// The results of the entries with a token, which answer retries. They expire after ten minutes of cluster time, so all
-/// nodes agree on whether an entry is a retry. Apply loop only.
+/// Stores the result of each entry with an idempotency token, so that a retry gets the same result. Results expire
+/// after ten minutes, measured by entry timestamps, so all nodes agree on whether an entry is a retry. Used only by the
+/// apply loop.
 /// </summary>
 internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
 {
@@ -24,7 +25,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
         return isKnown;
     }
 
-    /// <returns>The result as it is stored.</returns>
+    /// <returns>The serialized result.</returns>
     public byte[] Add(Guid token, long now, TResult result)
     {
         if (format is null)
@@ -46,7 +47,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
 
     public bool IsAny => _order.Count > 0;
 
-    /// <summary>Returns a function that writes the results as they are now, on any thread.</summary>
+    /// <summary>Returns a function that writes the results as they are now. It may run on any thread.</summary>
     public Action<Stream> Capture()
     {
         (Guid Token, long Until, byte[] Result)[] all =
@@ -65,7 +66,9 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
         };
     }
 
-    /// <summary>Replaces the results by those of a verified snapshot; null if it has none.</summary>
+    /// <summary>
+    /// Replaces the results with those read from a verified snapshot. Pass null if the snapshot has no results.
+    /// </summary>
     public void Restore(Stream? written)
     {
         _results.Clear();

@@ -12,8 +12,9 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
     private readonly long _maxPendingBytes = maxPendingBytes;
     private readonly Lock _lock = new();
 
-    // A subscription that nobody enumerates is never disposed of, so only the garbage collector can end it. One that is
-    // being enumerated is also held strongly, since its waiting reader may be reachable through it alone.
+    // Subscriptions are held weakly: one that nobody enumerates is never disposed of, so only the garbage collector can
+    // end it. While a subscription is being enumerated, _enumerated also holds it strongly, because it may be the only
+    // reference to its waiting reader.
     private volatile WeakReference<Subscription>[] _subscriptions = [];
     private readonly HashSet<Subscription> _enumerated = [];
     private string? _closed;
@@ -44,7 +45,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         if (subscriptions.Length == 0)
             return;
 
-        // The log reuses its memory once the entry is applied.
+        // Copy the payload, because the log reuses its memory once the entry is applied.
         AppliedEntry<TResult> applied = new(entry with { Payload = entry.Payload.ToArray() }, result);
         foreach (WeakReference<Subscription> weak in subscriptions)
         {
@@ -102,7 +103,10 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
         public WeakReference<Subscription> Weak { get; }
 
-        /// <summary>The callback holds only the weak reference, because the token may live forever.</summary>
+        /// <summary>
+        /// Unsubscribes on cancellation. The callback holds only the weak reference, because a long-lived cancellation
+        /// token would otherwise keep the subscription alive.
+        /// </summary>
         public void ObserveCancellation()
         {
             (Watchers<TResult> owner, WeakReference<Subscription> weak) = (_owner, Weak);
@@ -149,7 +153,8 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
                 End("an earlier enumeration has ended the subscription");
                 while (_channel.Reader.TryRead(out _))
                 {
-                    // Releases the payloads, although the program may still refer to this object.
+                    // Drain the channel to free the payloads, because the program may keep a reference to this
+                    // subscription.
                 }
             }
         }

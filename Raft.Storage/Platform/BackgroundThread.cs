@@ -36,8 +36,8 @@ public sealed class BackgroundThread
         }
         catch (Exception exception) when (exception is OutOfMemoryException or ThreadStartException)
         {
-            // The runtime reports a lack of memory for any reason, such as a limit of threads (ulimit -u, pids.max) or
-            // of open files.
+            // The runtime throws OutOfMemoryException whatever the cause, which may be a limit on threads (ulimit -u,
+            // pids.max) or on open files.
             throw new IOException($"no thread could be started for '{name}': raise the process's limits of threads and open files", exception);
         }
     }

@@ -26,7 +26,8 @@ internal interface ISimulatedPlatform
     bool Block(Func<bool> condition, TimeSpan timeout);
 
     /// <summary>
-    /// A task that ends like the given one, and runs its continuations under the simulator's control.
+    /// Returns a task that completes with the outcome of the given task, and runs its continuations under the
+    /// simulator's control.
     /// </summary>
     Task<T> Intercept<T>(Task<T> task);
 

@@ -6,8 +6,8 @@ using System.Security.Cryptography;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A node's access to clocks, timers, threads and randomness. In production each member is the call of the base class
-/// library that it names. A simulator replaces them all, for the threads that it runs.
+/// A node's access to clocks, timers, threads and randomness. In production each member simply calls the .NET API that
+/// its summary refers to. On threads that a deterministic simulator runs, the simulator handles the calls instead.
 /// </summary>
 /// <remarks>
 /// A continuation that reaches the thread pool has escaped from the simulator. So code that is simulated uses
@@ -19,7 +19,7 @@ public static class Platform
     /// <summary>Whether a simulator runs this thread.</summary>
     public static bool IsSimulated => Simulation is not null;
 
-    /// <summary>The clock of consensus, and the source of timers.</summary>
+    /// <summary>The clock that Raft uses, and the source of timers.</summary>
     public static TimeProvider Time => Simulation?.Time ?? BootClock.Instance;
 
     /// <summary><see cref="Environment.TickCount64"/>.</summary>
@@ -91,12 +91,13 @@ public static class Platform
     public static Task<T> Share<T>(Task<T> task) => Simulation?.Intercept(task) ?? task;
 
     /// <summary>
-    /// In a simulation, accepts its connections to a port until the result is disposed; otherwise null.
+    /// In a simulation, accepts simulated connections on a port until the result is disposed. In production, returns
+    /// null.
     /// </summary>
     public static IDisposable? ListenIfSimulated(int port, Action<Transport> onAccepted) =>
         Simulation?.Listen(port, onAccepted);
 
-    /// <summary>A source that is cancelled after a time.</summary>
+    /// <summary>Creates a token source that is cancelled after the timeout.</summary>
     public static CancellationTokenSource NewTimeout(TimeSpan timeout) =>
         Simulation is { } simulation ? new(timeout, simulation.Time) : new(timeout);
 

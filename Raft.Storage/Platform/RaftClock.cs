@@ -1,8 +1,8 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Ticks on a thread of its own. A starved thread pool cannot stall it, and a tick wakes one thread where a
-/// <see cref="Timer"/> wakes several.
+/// Calls the tick on a dedicated thread, so that a starved thread pool cannot delay it. Each tick also wakes only one
+/// thread, whereas a <see cref="Timer"/> wakes several.
 /// </summary>
 internal sealed class RaftClock : INodeClock
 {

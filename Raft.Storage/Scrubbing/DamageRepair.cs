@@ -3,11 +3,12 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>Replaces a running replica's damaged files from its memory. Used by the clock's thread only.</summary>
+/// <summary>Replaces a running replica's damaged files from its memory. Used only by the tick thread.</summary>
 /// <remarks>
 /// Nothing is patched in place, so a crash during a repair leaves no more damage than there was. A snapshot is taken
-/// again, and the metadata is written to a new file. For a segment, the log moves on to a new one, a snapshot covers
-/// the entries up to there, and compaction deletes the file. The repair waits for entries that are not applied yet.
+/// again, and the metadata is written to a new file. For a damaged segment, the log switches to a new segment, a
+/// snapshot is taken that covers all earlier entries, and compaction deletes the damaged file. That snapshot has to
+/// wait until those entries are applied.
 /// </remarks>
 internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
 {
@@ -75,8 +76,10 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         _known = current;
     }
 
-    /// <summary>Frees the segments up to one, if the latest snapshot covers their entries.</summary>
-    /// <returns>0 if it does; otherwise the index that a snapshot has to reach.</returns>
+    /// <summary>
+    /// Frees all segments up to and including the given segment, if the latest snapshot covers their entries.
+    /// </summary>
+    /// <returns>0 if the segments were freed; otherwise the index that a snapshot has to reach.</returns>
     private long DiscardSegments(RaftLog log, uint through)
     {
         long needed = 0;

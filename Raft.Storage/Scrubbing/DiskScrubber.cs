@@ -9,9 +9,9 @@ namespace Raft.Storage.LowLevel;
 /// after a power failure possibly on a majority at once.
 /// </summary>
 /// <remarks>
-/// A pass consists of slices, which run on the thread pool, one at a time and without the lock of consensus. Each is
+/// A pass consists of slices, which run on the thread pool, one at a time and without the consensus lock. Each slice is
 /// followed by a pause in proportion to its bytes, so the cost per second does not depend on the size of the files.
-/// Damage that an ordinary read meets is repaired in the same way, also while scrubbing is off.
+/// Damage that an ordinary read finds is repaired in the same way, even while scrubbing is off.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
 public sealed class DiskScrubber
@@ -19,7 +19,8 @@ public sealed class DiskScrubber
     /// <summary>The bytes of one slice, and also the most that a pass reads per second.</summary>
     internal const long SliceBytes = 1024 * 1024;
 
-    // The pause after a pass is at least this multiple of the pass, so large files are read a fifth of the time.
+    // The pause after a pass is at least this multiple of the pass's duration, so large files are read a fifth of the
+    // time.
     private const int RestFactor = 4;
 
     private readonly RaftReplica _replica;
@@ -53,7 +54,9 @@ public sealed class DiskScrubber
     /// <summary>The damaged files that are not replaced yet. While there are any, a restart may fail.</summary>
     public int DamagedFiles => _repair.UnrepairedCount;
 
-    /// <summary>Continues repairs, and begins a slice if one is due. Called by the clock, outside a step.</summary>
+    /// <summary>
+    /// Continues repairs, and begins a slice if one is due. Called on the tick thread, outside the consensus lock.
+    /// </summary>
     internal void Tick(long now)
     {
         if (!_replica.IsStarted)
@@ -69,7 +72,7 @@ public sealed class DiskScrubber
             RunInBackground(RunSlice);
     }
 
-    /// <summary>Runs I/O off the clock's thread, unless earlier work is still running.</summary>
+    /// <summary>Runs I/O off the tick thread, unless earlier work is still running.</summary>
     internal void RunInBackground(Action work)
     {
         if (_isBusy)
@@ -79,7 +82,7 @@ public sealed class DiskScrubber
         if (_replica.Files!.Log!.Syncer.HasThread)
             Platform.Queue(Run, work);
         else
-            Run(work); // a simulator
+            Run(work); // a simulator has no threads, so run inline
     }
 
     private void Run(Action work)

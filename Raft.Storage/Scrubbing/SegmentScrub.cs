@@ -1,8 +1,8 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// Checks what recovery would read of one segment: its header, and every durable record. It uses a file handle of its
-/// own and no lock of consensus.
+/// Checks what recovery would read of one segment: its header, and every durable record. It opens its own file handle,
+/// and does not take the consensus lock.
 /// </summary>
 internal sealed class SegmentScrub(RaftLog log, SegmentFile segment, IDisk disk, byte[] buffer)
 {

@@ -25,7 +25,10 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         return new SnapshotChecksum(file.Path, length, crc);
     }
 
-    /// <summary>Reads a chunk for a follower. Once all chunks have been read, the file has been checked too.</summary>
+    /// <summary>
+    /// Reads a chunk for a follower. The chunks are checksummed as they are read, so sending the whole file also
+    /// verifies it.
+    /// </summary>
     /// <returns>The bytes read; 0 after an I/O error.</returns>
     public int ReadChunk(IDiskFile file, Span<byte> buffer, long offset)
     {
@@ -57,7 +60,8 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
     /// <summary>Checks the file, and yields the bytes read after each slice. It ends if the file is replaced.</summary>
     public IEnumerable<long> Scrub(SnapshotStore store, IDisk disk, byte[] buffer)
     {
-        // The page cache holds groups of pages, and evicts only those that lie entirely within a range.
+        // Evict in large ranges: the page cache holds groups of pages, and drops only groups that lie entirely within
+        // the range.
         const long evictionBytes = 16 * DiskScrubber.SliceBytes;
         (long offset, uint found) = (0, 0);
         while (offset < length && Damage is null && store.Checksum == this)

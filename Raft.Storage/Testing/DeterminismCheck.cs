@@ -4,8 +4,9 @@ namespace Raft.Storage;
 
 /// <summary>
 /// Verifies a state machine that has a digest, after a <see cref="RaftTestCluster{TResult}"/> has stopped. A new
-/// instance replays the entries, and must pass through each state in which a node has stopped. Another restores a
-/// snapshot of the replayed state, and must then have the same digest. Neither depends on timing or on a majority.
+/// instance of the state machine replays the entries, and its digest must match each node's final state at that node's
+/// last entry. A second instance restores a snapshot of the replayed state, and must then have the same digest. Neither
+/// check depends on timing or on a majority.
 /// </summary>
 internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>> create)
 {
@@ -78,7 +79,8 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
     {
         lock (_lock)
         {
-            // After a forced recovery there is more than one history.
+            // After a forced recovery, nodes may have applied different entries at one index, so there is no single log
+            // to replay.
             if (!_entries.TryAdd(entry.Index, entry with { Payload = entry.Payload.ToArray() }))
                 _cannotReplay |= _entries[entry.Index].Id != entry.Id;
         }

@@ -11,7 +11,9 @@ internal sealed class MemoryNetwork
     private readonly HashSet<string> _isolated = [];
     private readonly HashSet<Connection> _connections = [];
 
-    /// <summary>Creates the transport for a node at an address. It replaces the previous one there.</summary>
+    /// <summary>
+    /// Creates the transport for a node at an address. It replaces any earlier transport at that address.
+    /// </summary>
     public RaftTransport At(string address)
     {
         lock (_lock)

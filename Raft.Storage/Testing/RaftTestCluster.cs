@@ -129,8 +129,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     public void Rejoin(int node) => _network.Rejoin(_options[node].Address);
 
     /// <summary>
-    /// Waits for a leader that a majority follows and can reach, so never an isolated one. With a custom time provider,
-    /// an election happens only while the test advances the time.
+    /// Waits for a leader that a majority follows and can reach. An isolated leader is never returned. With a custom
+    /// time provider, an election happens only while the test advances the time.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>The leader's number.</returns>
@@ -166,8 +166,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until all initial members vote and know the leader. That takes heartbeats, and the test cannot advance its
-    /// own time before it has the cluster, so meanwhile Raft's timers also run on real time.
+    /// Waits until all initial members vote and know the leader. Joining needs heartbeats, but a test with a fake clock
+    /// cannot advance it before StartAsync returns. So this method advances Raft's timers by the real time that passes.
     /// </summary>
     internal async Task BootstrapAsync()
     {
@@ -192,7 +192,9 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             this[node].Member.UpdateProtocol();
     }
 
-    /// <summary>A failed node counts too, so that the test can inspect its Completion.</summary>
+    /// <summary>
+    /// Whether a node has joined. A node that has failed counts as joined, so that the test can inspect its Completion.
+    /// </summary>
     private bool HasJoined(int node) => this[node].Completion.IsCompleted
         || (this[node] is { Member.IsBootstrapping: false, Status: { Leader: not 0 } status }
             && _options[node].Members.Append(_options[node].Address).All(

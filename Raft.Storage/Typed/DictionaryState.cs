@@ -35,7 +35,7 @@ internal sealed record DictionaryState(
     private const int HeaderSize = 13;
     private const byte SnapshotFormat = 1;
 
-    /// <summary>Encodes a command, up to its value.</summary>
+    /// <summary>Encodes a command's header and key. For Set, the caller appends the value.</summary>
     public static byte[] Command(string key, long expectedVersion, bool removes)
     {
         int keyLength = StrictUtf8.Encoding.GetByteCount(key);
@@ -77,7 +77,7 @@ internal sealed record DictionaryState(
     /// <summary>
     /// Returns the next state, or this one if the command's condition fails or it has nothing to remove.
     /// </summary>
-    /// <exception cref="InvalidDataException">The bytes are no command.</exception>
+    /// <exception cref="InvalidDataException">The bytes are not a valid command.</exception>
     /// <exception cref="ArgumentException">The key is not UTF-8.</exception>
     public DictionaryState Apply(ReadOnlySpan<byte> command)
     {
@@ -97,7 +97,8 @@ internal sealed record DictionaryState(
     }
 
     /// <summary>
-    /// Writes the items that are older than the history, then the history, which restores the others.
+    /// Writes the items whose latest change is older than the history, then the history. Replaying the history restores
+    /// the remaining items.
     /// </summary>
     public void Write(Stream snapshot)
     {
@@ -135,7 +136,7 @@ internal sealed record DictionaryState(
         ImmutableList<DictionaryChange> history = History.Add(change);
         long bytes = HistoryBytes + SizeOf(change);
 
-        // The latest change always stays: a snapshot takes the version from it.
+        // Always keep the latest change, because restoring a snapshot takes the dictionary's version from it.
         while (history.Count > MaxHistoryCount || (bytes > MaxHistoryBytes && history.Count > 1))
             (history, bytes) = (history.RemoveAt(0), bytes - SizeOf(history[0]));
 

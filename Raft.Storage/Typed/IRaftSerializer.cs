@@ -8,12 +8,14 @@ public interface IRaftSerializer
 {
     /// <summary>Writes a value.</summary>
     /// <typeparam name="T">The declared type of the value.</typeparam>
-    /// <param name="destination">Receives nothing else after the value. It may not be seekable.</param>
+    /// <param name="destination">
+    /// The stream to write to. Nothing is written after the value. It might not be seekable.
+    /// </param>
     /// <param name="value">The value.</param>
     void Serialize<T>(Stream destination, T value);
 
     /// <summary>Reads a value that <see cref="Serialize"/> wrote, on this node or another.</summary>
     /// <typeparam name="T">The declared type of the value.</typeparam>
-    /// <param name="source">Ends with the value.</param>
+    /// <param name="source">The stream to read from. It ends where the value ends.</param>
     T Deserialize<T>(Stream source);
 }

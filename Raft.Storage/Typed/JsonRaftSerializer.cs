@@ -4,15 +4,18 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage;
 
 /// <summary>
-/// System.Text.Json through the options' own metadata, so that source-generated options need no reflection.
+/// Serializes with System.Text.Json, using only the type metadata of the given options, so that source-generated
+/// options need no reflection.
 /// </summary>
 internal sealed class JsonRaftSerializer : IRaftSerializer
 {
     private readonly JsonSerializerOptions _options;
 
     /// <param name="json">The options; they become read-only.</param>
-    /// <param name="types">Checked now, because a missing type would otherwise stop all nodes at their first
-    /// snapshot.</param>
+    /// <param name="types">
+    /// The types that the options must support. They are checked now, because a missing type would otherwise stop all
+    /// nodes at their first snapshot.
+    /// </param>
     public JsonRaftSerializer(JsonSerializerOptions json, params ReadOnlySpan<Type> types)
     {
         ArgumentNullException.ThrowIfNull(json);
@@ -34,7 +37,10 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         _options = json;
     }
 
-    /// <summary>Whether no references are written, which would depend on the order and identity of objects.</summary>
+    /// <summary>
+    /// Whether the JSON has no object references ($id, $ref). References would make the output depend on the order and
+    /// identity of objects.
+    /// </summary>
     public bool WritesTrees => _options.ReferenceHandler is null;
 
     public void Serialize<T>(Stream destination, T value) =>

@@ -1,6 +1,6 @@
 namespace Raft.Storage;
 
-/// <summary>A key of a <see cref="RaftDictionary{TValue}"/>, as one change left it.</summary>
+/// <summary>A key of a <see cref="RaftDictionary{TValue}"/>, with its value after a particular change.</summary>
 /// <typeparam name="TValue">The type of the values.</typeparam>
 /// <param name="Key">The key.</param>
 /// <param name="Value">A copy of the value; the type's default if the key was removed.</param>

@@ -15,13 +15,14 @@ namespace Raft.Storage;
 public abstract class RaftStateMachine<TState, TCommand, TResult>
     : IStateMachine<TResult>, IResultFormat<TResult>, INodeBound<TResult>
 {
-    // Stored formats. An entry is CommandKind and the command, or TickKind alone. A snapshot is SnapshotFormat, the
-    // timers, and the state.
+    // Stored formats. An entry is CommandKind and the command, or TickKind alone, which fires the earliest due timer. A
+    // snapshot is SnapshotFormat, the timers, and the state.
     private const byte CommandKind = 1;
     private const byte TickKind = 2;
     private const byte SnapshotFormat = 1;
 
-    // A mutable state is serialized while the node answers nothing. This many bytes take a few milliseconds.
+    // Serializing a mutable state for a digest blocks all requests, so its size is limited. This many bytes take a few
+    // milliseconds.
     private const int MaxMutableDigestBytes = 1024 * 1024;
 
     private readonly IRaftSerializer _serializer;
@@ -30,7 +31,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private bool _areTimersRunning;
     private LogEntry? _entry;
 
-    // An exception of this class that refuses the current entry, whatever an override of IsRefusal says.
+    // An exception that this base class has thrown to refuse the current entry. It counts as a refusal even if an
+    // override of IsRefusal rejects its type.
     private Exception? _ownRefusal;
 
     /// <summary>Creates a state machine that is serialized by System.Text.Json.</summary>
@@ -68,7 +70,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual bool IsStateImmutable => false;
 
     /// <summary>
-    /// Only nodes with the same number are compared. Default: it identifies the builds of this type and of the state's.
+    /// The version of the digest format. Digests are compared only between nodes with the same version. The default
+    /// identifies the builds of the assemblies of this type and of the state type.
     /// </summary>
     protected virtual long DigestVersion =>
         (31 * IStateMachine<TResult>.BuildOf(GetType())) + IStateMachine<TResult>.BuildOf(typeof(TState));
@@ -122,7 +125,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// Applies a committed command. It must be deterministic: use only the command, <see cref="State"/> and
     /// <see cref="Entry"/>. It never runs concurrently with itself or with a read.
     /// </summary>
-    /// <param name="command">A proposed command, or that of a timer which fires; never null.</param>
+    /// <param name="command">A proposed command, or the command of a timer that fires; never null.</param>
     /// <returns>The result for the proposer.</returns>
     protected abstract TResult Apply(TCommand command);
 
@@ -131,8 +134,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     /// <summary>
     /// See <see cref="IStateMachine{TResult}.CaptureDigest"/>. The default hashes the state's JSON, ignoring the order
-    /// in collections. It is null for another serializer, for a reference handler, and for a mutable state of more
-    /// than 1 MiB.
+    /// in collections. The default returns null, which disables the comparison, for a custom serializer, for JSON
+    /// options with a reference handler, and for a mutable state of more than 1 MiB.
     /// </summary>
     protected virtual Action<Stream>? CaptureDigest()
     {
@@ -171,7 +174,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         long now = Entry.Time;
         ArgumentOutOfRangeException.ThrowIfLessThan(delay, TimeSpan.Zero);
         ArgumentNullException.ThrowIfNull(command);
-        _ = StrictUtf8.Encoding.GetByteCount(name); // a snapshot must restore the same name
+        _ = StrictUtf8.Encoding.GetByteCount(name); // throws if a snapshot could not restore the name
         _timers.Set(name, now, (long)Math.Ceiling(delay.TotalMilliseconds), _serializer.ToBytes(command));
         RunTimers();
     }
@@ -181,7 +184,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <returns>Whether the timer was still pending.</returns>
     protected bool CancelTimer(string name)
     {
-        _ = Entry;
+        _ = Entry; // throws outside Apply
         return _timers.Cancel(name);
     }
 
@@ -237,7 +240,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     }
 
     /// <summary>
-    /// All nodes fail on the same bytes, whatever the serializer throws, so stopping would stop them all.
+    /// Deserializes a command, and turns a failure into a refusal of the entry. Every node fails on the same bytes, so
+    /// treating the failure as fatal would stop the whole cluster.
     /// </summary>
     private TCommand Decode(ReadOnlyMemory<byte> bytes)
     {
@@ -268,7 +272,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     }
 
     /// <summary>
-    /// Starts with the first timer, not with the node: an earlier call would open a hosted node too soon.
+    /// Starts the timer loop once the first timer is set. Starting it with the node would call the node at once, and
+    /// the first call makes a hosted node open before its host is ready.
     /// </summary>
     private void RunTimers()
     {

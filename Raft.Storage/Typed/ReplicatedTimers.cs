@@ -4,16 +4,16 @@ namespace Raft.Storage;
 
 /// <summary>The timers of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>. Thread-safe.</summary>
 /// <remarks>
-/// Timers are replicated state, changed only by entries. When one is due by its clock, the leader proposes a tick: an
-/// entry that fires the earliest timer that is due at the entry's time, and removes it. A tick names no timer, so a
-/// duplicate or late tick from a deposed leader can neither fire a timer twice nor fire one early or after it was
-/// cancelled. A lost tick leaves the timer in place for the next leader.
+/// Timers are replicated state, changed only by entries. When a timer is due by the leader's clock, the leader proposes
+/// a tick: an entry that fires the earliest timer that is due at the entry's time, and removes it. A tick does not say
+/// which timer to fire, so a duplicate or late tick from a deposed leader can neither fire a timer twice nor fire one
+/// early or after it was cancelled. A lost tick leaves the timer in place for the next leader.
 /// </remarks>
 internal sealed class ReplicatedTimers
 {
     private const int MaxTicksInFlight = 256;
 
-    // The wall clock may be set while the leader sleeps.
+    // Limits the sleep, because the wall clock may be changed during it.
     private const long MaxSleepMilliseconds = 1000;
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
@@ -26,7 +26,8 @@ internal sealed class ReplicatedTimers
     private readonly ChangeSignal _earliestChanged = new();
     private long _sequence;
 
-    // Entry times never decrease, so after a leader with a fast clock they are ahead of this node's clock.
+    // Entry times never decrease, so after a leader with a fast clock they may be ahead of this node's clock. Timers
+    // are then due by the entry time.
     private long _latestEntryTime;
 
     /// <summary>The number of timers that have not fired.</summary>

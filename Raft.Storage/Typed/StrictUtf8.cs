@@ -3,7 +3,8 @@ using System.Text;
 namespace Raft.Storage;
 
 /// <summary>
-/// UTF-8 that throws an <see cref="ArgumentException"/> for invalid text, so that no two keys become equal.
+/// UTF-8 that throws an <see cref="ArgumentException"/> for invalid text, instead of substituting a replacement
+/// character, which could make two different keys equal.
 /// </summary>
 internal static class StrictUtf8
 {

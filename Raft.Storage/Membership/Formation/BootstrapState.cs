@@ -6,7 +6,9 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Instance">Its <see cref="ClusterMembership.Instance"/>.</param>
 /// <param name="Phase">One of the constants of this type.</param>
 /// <param name="ClusterId">Its cluster; empty if it has none, or does not report it.</param>
-/// <param name="Seeds">Its seeds as text, which must be equal on all initial members; null skips that check.</param>
+/// <param name="Seeds">
+/// Its seeds as text. All initial members must report the same text; null skips that comparison.
+/// </param>
 /// <param name="ClusterName">Its <see cref="MembershipOptions.ClusterName"/>.</param>
 [Experimental(LowLevelApi.Id)]
 public sealed record BootstrapState(

@@ -5,8 +5,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Forms one cluster out of nodes that were started with the same seeds. A node with an empty directory asks all seeds
-/// for their state, in rounds. If one is a member, it joins that cluster. Otherwise the <see cref="IBootstrapPolicy"/>
-/// lets exactly one node bootstrap, and the others join it in a later round.
+/// for their state, in rounds. If a seed is a member of a cluster, the node joins that cluster. Otherwise the
+/// <see cref="IBootstrapPolicy"/> lets exactly one node bootstrap, and the others join it in a later round.
 /// </summary>
 /// <remarks>
 /// The failure to prevent is a second cluster: a node that has lost its disk looks like a new one, and must rejoin
@@ -38,7 +38,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     {
         get
         {
-            // Read first: it is cleared after the cluster id is set, and "waiting" must not show in between.
+            // Read the flag before the cluster id. A join sets the id and then clears the flag, so the opposite order
+            // could report "waiting" for a node that has just joined.
             bool isJoining = _isJoining;
             string clusterId = context.ClusterId;
             string phase = clusterId.Length > 0 ? BootstrapState.Member
@@ -49,13 +50,16 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         }
     }
 
-    /// <summary>What formation is waiting for; null if nothing is known. Any thread.</summary>
+    /// <summary>What formation is waiting for; null if nothing is known. Thread-safe.</summary>
     public string? Obstacle => _obstacle;
 
-    /// <summary>Whether this node started on the directory of a removed member. Any thread.</summary>
+    /// <summary>Whether this node started on the directory of a removed member. Thread-safe.</summary>
     public bool WasRemoved { get; private set; }
 
-    /// <summary>Whether this node has its role and its former id is removed, or it has no seeds. Any thread.</summary>
+    /// <summary>
+    /// Whether formation is finished: this node is a member, and any id that it had before losing its disk is removed.
+    /// Always true if automatic formation is off. Thread-safe.
+    /// </summary>
     public bool IsComplete => !_isEnabled || _isComplete;
 
     /// <inheritdoc cref="ClusterMembership.Prepare"/>
@@ -98,7 +102,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
             _isComplete = true;
 
-            // A list is not watched: its machines may have other owners by now, and asking them sends the password.
+            // A fixed seed list is not polled: its addresses may belong to strangers by now, and every request would
+            // send them the password.
             if (_policy is SeedNamePolicy)
                 await WatchForForeignClustersAsync(_policy, stopping).ConfigureAwait(false);
         }
@@ -208,8 +213,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>
-    /// A node that joined but never heard from its leader knows no member. If it has moved since, the members cannot
-    /// find it either, so it sends its address to the seeds until it receives a configuration.
+    /// Sends this node's address to the seeds until this node receives a configuration. A node that joined but never
+    /// heard from its leader knows no member, and if it has moved since, the members cannot find it either.
     /// </summary>
     private async Task AnnounceAddressAsync(IBootstrapPolicy policy, CancellationToken stopping)
     {
@@ -235,8 +240,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>
-    /// Removes older members at this node's address, which would count as voters that are down. It waits until this
-    /// node votes: then the leader has reached it at that address, so no other node is there.
+    /// Removes older members at this node's address, which would count as voters that are down. The removal waits until
+    /// this node is a voter. By then the leader has reached this node at that address, which proves that the older
+    /// member is not there.
     /// </summary>
     private async Task RemoveFormerIdsAsync(CancellationToken stopping)
     {
@@ -273,12 +279,16 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         if (former is null)
             return (true, 0, null);
 
-        // A member that is connected has moved, and the configuration will soon have its new address.
+        // If the older member is connected, it is alive and has moved, and the configuration will soon have its new
+        // address.
         return context.Mesh.IsConnected(former.Id)
             ? default : (false, former.Id, configuration.Find(server.Leader)?.Address);
     }
 
-    /// <summary>Two complete clusters behind one name never dial each other, so this looks for the other one.</summary>
+    /// <summary>
+    /// Polls the seed name for members of another cluster. Two complete clusters that share a DNS name never dial each
+    /// other, so they would otherwise go unnoticed.
+    /// </summary>
     private async Task WatchForForeignClustersAsync(IBootstrapPolicy policy, CancellationToken stopping)
     {
         while (true)
@@ -292,7 +302,10 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         }
     }
 
-    /// <summary>Logs an obstacle when it changes, and again if it lasts long enough to deserve a warning.</summary>
+    /// <summary>
+    /// Logs why no cluster has formed: whenever the reason changes, and again once the wait has lasted long enough to
+    /// deserve a warning.
+    /// </summary>
     private void Report(string obstacle)
     {
         _obstacle = obstacle;

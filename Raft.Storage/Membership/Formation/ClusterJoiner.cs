@@ -13,7 +13,7 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
     private readonly HashSet<string> _logged = [];
     private volatile string? _lastFailure;
 
-    /// <summary>Why the attempt in progress has not succeeded so far; otherwise null. Any thread.</summary>
+    /// <summary>Why the attempt in progress has not succeeded so far; otherwise null. Thread-safe.</summary>
     public string? LastFailure => _lastFailure;
 
     /// <inheritdoc cref="ClusterMembership.JoinAsync"/>
@@ -85,8 +85,8 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
     }
 
     /// <summary>
-    /// Waits for the leader's first message. Until then this node knows no member, so if it moved, it could not tell
-    /// anyone its new address.
+    /// Waits for the leader's first message. Until that message arrives this node knows no member, so if its address
+    /// changed, it could not notify anyone.
     /// </summary>
     private async Task WaitForLeaderAsync(CancellationToken limit)
     {

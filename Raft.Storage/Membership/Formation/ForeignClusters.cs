@@ -4,7 +4,7 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Other clusters that were recently seen at this cluster's addresses. That happens when a majority loses its disks and
-/// bootstraps an empty cluster beside the nodes that still have the data. Any thread.
+/// bootstraps an empty cluster beside the nodes that still have the data. Thread-safe.
 /// </summary>
 /// <param name="ticks">A monotonic clock, in milliseconds.</param>
 /// <param name="logger">Gets a warning for each new cluster.</param>
@@ -33,7 +33,7 @@ internal sealed class ForeignClusters(Func<long> ticks, ILogger logger)
     /// <summary>Records that a member of another cluster has connected, or has replied at a seed's address.</summary>
     public void Add(string clusterId, string address)
     {
-        // The other node chooses both texts, and they end up in the log and in line-based status output.
+        // Validate both strings: they come from the other node, and end up in the log and in line-based status output.
         if (clusterId.Length == 0 || clusterId.Any(c => char.IsWhiteSpace(c) || char.IsControl(c))
             || !HostPort.TryParse(address, out _, out _) || clusterId.Length + address.Length > MaxTextLength)
         {

@@ -3,13 +3,16 @@ namespace Raft.Storage.LowLevel;
 /// <summary>Decides which nodes form a new cluster, and which one of them bootstraps it.</summary>
 internal interface IBootstrapPolicy
 {
-    /// <summary>This node's <see cref="BootstrapState.Seeds"/>. The format is on the wire. Any thread.</summary>
+    /// <summary>
+    /// This node's <see cref="BootstrapState.Seeds"/>. Peers compare this text with their own, so its format must not
+    /// change. Thread-safe.
+    /// </summary>
     string Seeds { get; }
 
-    /// <summary>Returns the addresses to ask now.</summary>
+    /// <summary>Returns the current addresses of the seeds.</summary>
     Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation);
 
-    /// <summary>Why this node must not bootstrap now; null if it must.</summary>
+    /// <summary>Why this node must not bootstrap now; null if it should bootstrap.</summary>
     /// <param name="replies">One for each address. None of them comes from a member of a cluster.</param>
     string? Obstacle(IReadOnlyList<SeedReply> replies);
 }

@@ -1,11 +1,12 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A cache of the addresses behind the seeds, for finding members that have moved. A name of several nodes is replaced
-/// by their addresses, because dialing the name would always reach the same node, usually this one. Any thread.
+/// Caches the addresses that the seeds resolve to, for finding members that have moved. A DNS name with several
+/// addresses is replaced by those addresses, because dialing the name would always reach the same node, usually this
+/// one. Thread-safe.
 /// </summary>
 /// <param name="seeds">The configured addresses.</param>
-/// <param name="resolve">Returns all addresses behind one of them.</param>
+/// <param name="resolve">Returns all addresses that a seed resolves to.</param>
 /// <param name="ticks">A monotonic clock, in milliseconds.</param>
 internal sealed class SeedAddresses(
     IReadOnlyList<string> seeds, Func<string, Task<IReadOnlyList<string>>> resolve, Func<long> ticks)
@@ -15,7 +16,9 @@ internal sealed class SeedAddresses(
     private volatile IReadOnlyList<string>? _resolved;
     private long _nextLookup;
 
-    /// <summary>Returns the result of the last lookup. If that is old, starts another one in the background.</summary>
+    /// <summary>
+    /// Returns the result of the last lookup. If the result is stale, starts another lookup in the background.
+    /// </summary>
     public IReadOnlyList<string> Latest()
     {
         long due = Interlocked.Read(ref _nextLookup);

@@ -6,8 +6,8 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// A majority of replies would not be enough. Suppose the cluster consists of the first node and one other so far, and
-/// the first loses its disk while the other is unreachable: the rest know of no cluster, and a second one would form.
-/// A waiting node becomes a member only through a member, so if all are waiting, there is no cluster.
+/// the first loses its disk while the other is unreachable: the remaining seeds know of no cluster, so a second cluster
+/// would form. A waiting node can join only through an existing member, so if all seeds are waiting, no cluster exists.
 /// </remarks>
 internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPolicy
 {

@@ -3,17 +3,19 @@ using System.Globalization;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Bootstrapping from one DNS name that resolves to all nodes. The node with the lowest instance bootstraps once enough
-/// nodes are behind the name, all of them are waiting, and each reports the same set of nodes.
+/// Bootstrapping from one DNS name that resolves to all nodes. The node with the lowest instance bootstraps once the
+/// name resolves to enough nodes, all of them are waiting, and each reports the same set of nodes.
 /// </summary>
 /// <remarks>
-/// While a container engine is still registering nodes, the name may resolve differently on each. Two clusters would
-/// need two sets that each agree on their view. A node in both sets reports one view at a time, and so blocks one.
+/// While a container engine is still registering nodes, the name may resolve differently on each. Each node therefore
+/// reports its view: the set of nodes that it has found. Two clusters could form only from two sets whose nodes all
+/// report their own set. A node that is in both sets reports only one view at a time, so it prevents the other set from
+/// bootstrapping.
 /// </remarks>
 /// <param name="address">The name, with its port.</param>
 /// <param name="expectedNodes">The least number of nodes.</param>
-/// <param name="instance">This node's instance.</param>
-/// <param name="terms">For messages.</param>
+/// <param name="instance">This node's <see cref="ClusterMembership.Instance"/>, a random id of this process.</param>
+/// <param name="terms">The names of settings, for use in messages.</param>
 internal sealed class SeedNamePolicy(string address, int expectedNodes, string instance, MembershipTerms terms)
     : IBootstrapPolicy
 {
@@ -43,8 +45,9 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
     }
 
     /// <summary>
-    /// A name may have both A and AAAA records for nodes that are reachable on only one of them. If enough nodes reply
-    /// at all addresses of one family, the silent addresses of the other are ignored.
+    /// A name may have both A and AAAA records for nodes that are reachable on only one of them. If all addresses of
+    /// one IP family reply, and they lead to enough nodes, the addresses of the other family that do not reply are
+    /// ignored.
     /// </summary>
     private IReadOnlyList<SeedReply> WithoutUnusedFamily(IReadOnlyList<SeedReply> replies) =>
         replies.GroupBy(reply => reply.Address.StartsWith('['))

@@ -4,8 +4,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Tracks since when members have been unreachable, and which of them have a successor: a node of the same kind (voter,
-/// learner or witness) that joined later. One successor replaces one member, so a removal never leaves fewer of a kind
-/// than there were when the member disappeared.
+/// learner or witness) that joined later. One successor replaces one member, so removing an absent member never leaves
+/// fewer members of its kind than there were when it became unreachable.
 /// </summary>
 internal sealed class AbsentMembers
 {
@@ -26,14 +26,20 @@ internal sealed class AbsentMembers
         }
     }
 
-    /// <summary>Returns a member that has a successor and has been absent since this time or longer, or 0.</summary>
+    /// <summary>
+    /// Returns the id of a member that has a successor and became unreachable at or before the given time; 0 if there
+    /// is none.
+    /// </summary>
     public int FindReplaced(long absentSince) => _absences.FirstOrDefault(absence =>
         absence.Value.Since <= absentSince
         && SameKindAs(_members.Find(absence.Key)!) is var kind
         && kind.Length > absence.Value.Size
         && kind.Any(other => other.Id > absence.Value.NewestId && !_absences.ContainsKey(other.Id))).Key;
 
-    /// <summary>The number of members of this one's kind, not counting absent ones that have a successor.</summary>
+    /// <summary>
+    /// How many members of the given member's kind the cluster should have: the current number, not counting absent
+    /// members that already have a successor.
+    /// </summary>
     private int IntendedSize(Member member)
     {
         Member[] kind = SameKindAs(member);

@@ -4,12 +4,14 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Keeps the addresses in the configuration up to date. A member announces its address whenever it connects. If that
-/// differs from the configuration, another node verifies that the member is reachable there, and the leader commits it.
+/// Keeps the addresses in the configuration up to date. A member announces its address whenever it connects. If the
+/// announced address differs from the configuration, another node verifies that the member is reachable there, and the
+/// leader commits the new address.
 /// </summary>
 /// <remarks>
-/// The leader verifies its followers. Its own address is verified by a follower, which then requests the change; if the
-/// protocol has no such request, the leader waits until all other members have connected to it.
+/// The leader verifies the addresses of its followers. The leader's own address is verified by a follower, which then
+/// requests the change; if the protocol has no such request, the leader waits until all other members have connected to
+/// it.
 /// </remarks>
 internal sealed class AddressMonitor(MembershipContext context, AddressVerifier verifier)
 {
@@ -41,11 +43,13 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         }
     }
 
-    /// <summary>The member with its new address; null if that is unknown or unchanged.</summary>
+    /// <summary>The member with its new address; null if the address is unknown or unchanged.</summary>
     private static Member? MovedTo(Member member, string? address) =>
         address is null || HostPort.AreSame(member.Address, address) ? null : member with { Address = address };
 
-    /// <summary>A member whose new address this node is responsible for. Under the consensus lock.</summary>
+    /// <summary>
+    /// Finds a member that has moved, and whose new address this node must verify. Called under the consensus lock.
+    /// </summary>
     private Member? FindMoved(RaftServer server) => server.Configuration.Members
         .Select(member => MovedTo(member, AnnouncedAddress(server, member.Id)))
         .FirstOrDefault(moved => moved is not null);

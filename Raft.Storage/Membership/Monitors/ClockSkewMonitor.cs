@@ -3,14 +3,15 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A leader whose wall clock differs from the majority's logs a warning, and transfers leadership to a node whose clock
-/// is right. Until then <see cref="PeerClocks"/> stamps its entries with the majority's time.
+/// Monitors the leader's wall clock. If it differs from the majority's, the leader logs a warning and transfers
+/// leadership to a node whose clock is right. Until the transfer, <see cref="PeerClocks"/> stamps the leader's entries
+/// with the majority's time.
 /// </summary>
 internal sealed class ClockSkewMonitor(MembershipContext context)
 {
     private const int ChecksBetweenAttempts = 10;
 
-    // The first check is ignored: after a pause of the process, queued replies make the clock look wrong too.
+    // A single failed check is ignored: after a pause of the process, queued replies make the clock look wrong too.
     private const int ChecksBeforeAttempt = 2;
 
     private int _failedChecks;

@@ -4,9 +4,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// On the leader, removes a member that has a successor and has been unreachable for
-/// <see cref="MembershipOptions.RemoveDeadAfter"/>. Followers track absences too, so that a change of leader does not
-/// restart the wait.
+/// On the leader, removes a member that a newer node has replaced (see <see cref="AbsentMembers"/>) and that has been
+/// unreachable for <see cref="MembershipOptions.RemoveDeadAfter"/>. Followers track absences too, so that a change of
+/// leader does not restart the wait.
 /// </summary>
 internal sealed class DeadMemberRemover(MembershipContext context)
 {

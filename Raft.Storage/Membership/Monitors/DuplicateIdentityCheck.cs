@@ -2,7 +2,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Detects a copied data directory. Two processes with one identity could vote twice in a term, and the directory's
-/// lock does not cover a copy. So a node that starts at a new address checks whether it is also running at its old one.
+/// lock does not cover a copy. So a node that starts at a new address checks whether another process with its identity
+/// is running at its old address.
 /// </summary>
 internal static class DuplicateIdentityCheck
 {

@@ -64,7 +64,9 @@ internal sealed class HealthLog(MembershipContext context)
         _isDiskLow = free < needed;
     }
 
-    /// <summary>Warns if this node's disk has lost acknowledged entries, even if it has them again by now.</summary>
+    /// <summary>
+    /// Warns if this node's disk has lost acknowledged entries, even if the leader has sent them again since.
+    /// </summary>
     private void CheckForgotten(EntryId forgotten)
     {
         if (forgotten != _forgotten)

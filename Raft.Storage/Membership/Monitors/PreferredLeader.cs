@@ -10,7 +10,7 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// Every transfer pauses writes, so a preferred node that keeps crashing or resigning must not get leadership back at
 /// once. The period doubles whenever that node loses its leadership or a transfer to it fails, and is reset when it has
-/// led for a long time. Every node keeps this count, because any of them may be the next leader.
+/// led for a long time. Every node counts the doublings, because any of them may be the next leader.
 /// </remarks>
 internal sealed class PreferredLeader(MembershipContext context)
 {
@@ -28,7 +28,8 @@ internal sealed class PreferredLeader(MembershipContext context)
     {
         string address = context.Options.PreferredLeader;
 
-        // After a lost disk two members have the address for a while, and the newer one is the live one.
+        // After a node has lost its disk and rejoined, its old and its new id share the address for a while. The higher
+        // id is the live member.
         Member? preferred = address.Length == 0 ? null
             : status.Configuration.Members.Where(member => HostPort.AreSame(member.Address, address)).MaxBy(m => m.Id);
         if (_preferredId != (preferred?.Id ?? 0))
@@ -61,7 +62,10 @@ internal sealed class PreferredLeader(MembershipContext context)
         }
     }
 
-    /// <summary>Only a leader has the status of its peers, so this is false on every other node.</summary>
+    /// <summary>
+    /// Whether the preferred member could take over now. Always false on a follower, because only a leader has the
+    /// status of its peers.
+    /// </summary>
     private bool IsHealthy(RaftStatus status, Member preferred) =>
         preferred.CanLead()
         && status is { IsConfigurationCommitted: true, IsTransferring: false }
@@ -69,7 +73,7 @@ internal sealed class PreferredLeader(MembershipContext context)
         && peer.Silence < context.SilenceLimit
         && peer.Match >= _committedAtLastCheck
         && context.Mesh.IsConnected(peer.Id)
-        && context.Replica.Clocks.OffsetOf(peer.Id) == 0; // ClockSkewMonitor would pass leadership on again
+        && context.Replica.Clocks.OffsetOf(peer.Id) == 0; // a leader with a skewed clock would resign again
 
     private void Transfer(Member preferred, long now)
     {

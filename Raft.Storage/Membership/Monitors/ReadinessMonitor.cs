@@ -10,15 +10,15 @@ namespace Raft.Storage.LowLevel;
 /// behind.
 /// </param>
 /// <param name="WasRecentlyReady">
-/// Whether the node was ready so recently that requests to it still wait for a leader. A balancer keeps such a node
-/// through an election, but drops one that stays partitioned.
+/// Whether the node was ready within about the last request timeout, so that requests sent to it then may still be
+/// waiting for a leader. A balancer keeps such a node through an election, but drops one that stays partitioned.
 /// </param>
 [Experimental(LowLevelApi.Id)]
 public readonly record struct NodeReadiness(RaftRole? Role, string? Obstacle, bool WasRecentlyReady);
 
 /// <summary>
-/// Decides a node's <see cref="NodeReadiness"/>. It is ready if it has its role, has loaded its data, reaches the
-/// leader, and has caught up since the last setback: a change of leader, or a request that timed out.
+/// Decides a node's <see cref="NodeReadiness"/>. A node is ready if it is not waiting for a promotion, has loaded its
+/// data, reaches the leader, and has caught up since the last setback: a change of leader, or a request that timed out.
 /// </summary>
 internal sealed class ReadinessMonitor
 {
@@ -27,7 +27,8 @@ internal sealed class ReadinessMonitor
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IntervalWhenReady = TimeSpan.FromSeconds(1);
 
-    // A slower catch-up means a backlog, and more entries may have been committed in the meantime.
+    // A catch-up that takes longer does not count: the node has a backlog, and more entries may have been committed in
+    // the meantime.
     private static readonly TimeSpan MaxCatchUpTime = TimeSpan.FromSeconds(1);
 
     private readonly MembershipContext _context;
@@ -53,7 +54,10 @@ internal sealed class ReadinessMonitor
     private bool WasRecentlyReady => Volatile.Read(ref _readyAt)
         > Platform.TickCount - (long)(IntervalWhenReady + _context.Options.RequestTimeout).TotalMilliseconds;
 
-    /// <summary>Any thread; takes no lock. The grace period begins whenever a caller has seen the node ready.</summary>
+    /// <summary>
+    /// Returns the current readiness. Thread-safe and lock-free. Each call that finds the node ready restarts the
+    /// period of <see cref="NodeReadiness.WasRecentlyReady"/>.
+    /// </summary>
     public NodeReadiness Check()
     {
         MembershipPhase phase = _context.Host.Phase;
@@ -66,7 +70,8 @@ internal sealed class ReadinessMonitor
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
             MembershipPhase.Joining => "joining",
 
-            // Probes tolerate a long "loading" only at the start: Docker Swarm kills a task that reports it later.
+            // Health probes tolerate a long "loading" only at startup. Docker Swarm kills a task that keeps reporting
+            // it later, so a later snapshot load is reported as "behind".
             MembershipPhase.Loading => _hasLoaded && !WasRecentlyReady ? "behind" : "loading",
             _ when state.Leader == 0 => "electing",
             _ when !_formation.IsComplete => "joining",

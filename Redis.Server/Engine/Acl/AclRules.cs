@@ -8,7 +8,10 @@ namespace Redis.Server.Engine;
 /// </summary>
 /// <param name="table">The commands under their original names: rename-command does not affect the ACL.</param>
 /// <param name="newSeeAllChannels">Whether acl-pubsub-default is allchannels.</param>
-/// <param name="groupVersion">The group version, when the rules come from a log entry.</param>
+/// <param name="groupVersion">
+/// The feature level that all members of the Raft group support. Pass it when the rules come from a log entry, so that
+/// all members accept the same rules.
+/// </param>
 internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int groupVersion = GroupVersion.Newest)
 {
     public const string InvalidName = "ERR Usernames can't contain spaces or null characters";

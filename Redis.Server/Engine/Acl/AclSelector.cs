@@ -7,12 +7,12 @@ internal sealed class AclSelector
 {
     public CommandSet Commands { get; private init; } = new();
 
-    /// <summary>allkeys, ~*</summary>
+    /// <summary>Whether all keys are allowed (allkeys, ~*).</summary>
     public bool AllKeys { get; set; }
 
     public List<KeyPattern> Keys { get; private init; } = [];
 
-    /// <summary>allchannels, &amp;*</summary>
+    /// <summary>Whether all channels are allowed (allchannels, &amp;*).</summary>
     public bool AllChannels { get; set; }
 
     public List<byte[]> Channels { get; private init; } = [];

@@ -3,7 +3,9 @@ namespace Redis.Server.Engine;
 /// <summary>The user on whose behalf a command runs.</summary>
 /// <param name="Name">The user name; null in entries written for members of release 0.1.0.</param>
 /// <param name="Rights">The user's permissions when the request was received.</param>
-/// <param name="Context">Supplies the group version, which determines which arguments are keys.</param>
+/// <param name="Context">
+/// Supplies the group version (the feature level that all members support), which determines which arguments are keys.
+/// </param>
 internal sealed record Caller(string? Name, AclRights Rights, CommandContext Context) : ICaller
 {
     public ulong NameHash { get; } = SipHash.Hash(AclText.Bytes(Name ?? ""));
@@ -26,8 +28,8 @@ internal sealed record Caller(string? Name, AclRights Rights, CommandContext Con
 
 /// <summary>
 /// Parses and caches the caller permissions embedded in log entries. Scripts and SORT check permissions while they are
-/// applied. Embedding the permissions gives every node the same result, even if each has its own aclfile. Apply thread
-/// only.
+/// applied. Embedding the permissions gives every node the same result, even if each has its own aclfile. Used only by
+/// the apply thread.
 /// </summary>
 internal sealed class CallerCache(CommandContext context)
 {
@@ -40,7 +42,8 @@ internal sealed class CallerCache(CommandContext context)
     private Caller? _last;
 
     /// <summary>
-    /// Serializes a caller for a log entry: "user NAME RULES", or only the rules if the group has older members.
+    /// Serializes a caller for a log entry: "user NAME RULES", or only the rules while the Raft group has members of
+    /// release 0.1.0.
     /// </summary>
     public static byte[] TextOf(AclUser user, int groupVersion)
     {
@@ -53,14 +56,14 @@ internal sealed class CallerCache(CommandContext context)
     {
         if (_last is null || !text.SequenceEqual(_lastText))
         {
-            string shown = AclText.Of(text);
-            if (!_known.TryGetValue(shown, out Caller? caller))
+            string key = AclText.Of(text);
+            if (!_known.TryGetValue(key, out Caller? caller))
             {
-                caller = Read(shown);
+                caller = Read(key);
                 if (_known.Count == MaxCached)
                     _known.Clear();
 
-                _known.Add(shown, caller);
+                _known.Add(key, caller);
             }
 
             (_lastText, _last) = (text.ToArray(), caller);

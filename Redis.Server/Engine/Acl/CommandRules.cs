@@ -39,19 +39,19 @@ internal static class CommandRules
         HashSet<AclCategories> used)
     {
         AclCategories? best = null;
-        int bestStrangers = int.MaxValue;
-        int bestMembers = 0;
+        int bestUnwanted = int.MaxValue;
+        int bestWanted = 0;
         foreach ((AclCategories category, _) in CommandInfo.Categories)
         {
             if (used.Contains(category))
                 continue;
 
             (int on, int off) = Count(left, table.Commands, category);
-            (int members, int strangers) = adds ? (on, off) : (off, on);
-            if (members > strangers
-                && (strangers < bestStrangers || (strangers == bestStrangers && members > bestMembers)))
+            (int wanted, int unwanted) = adds ? (on, off) : (off, on);
+            if (wanted > unwanted
+                && (unwanted < bestUnwanted || (unwanted == bestUnwanted && wanted > bestWanted)))
             {
-                (best, bestStrangers, bestMembers) = (category, strangers, members);
+                (best, bestUnwanted, bestWanted) = (category, unwanted, wanted);
             }
         }
 

@@ -28,10 +28,10 @@ internal sealed class CommandSet
         _rules.Add(kept);
     }
 
-    /// <summary>allcommands, +@all</summary>
+    /// <summary>Applies allcommands or +@all.</summary>
     public void AllowAll() => Reset(all: true);
 
-    /// <summary>nocommands, -@all</summary>
+    /// <summary>Applies nocommands or -@all.</summary>
     public void DenyAll() => Reset(all: false);
 
     /// <summary>Applies +command or -command, including to the command's subcommands.</summary>
@@ -43,7 +43,7 @@ internal sealed class CommandSet
             Set(subcommand, allow);
     }
 
-    /// <summary>+@category, -@category</summary>
+    /// <summary>Applies +@category or -@category.</summary>
     public void Change(IEnumerable<Command> commands, AclCategories category, bool allow)
     {
         foreach (Command command in commands)

@@ -42,13 +42,16 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     }
 
     /// <summary>
-    /// Whether a connection admitted without a password at <paramref name="admittedAt"/> (leader's clock) must be
-    /// rejected, because a password was already required and its node had not yet applied that change. Earlier
-    /// connections stay authenticated, as in Redis. Thread-safe.
+    /// Whether to reject a connection that was admitted without a password at <paramref name="admittedAt"/> (leader's
+    /// clock). That is the case if the default user already required a password by then, and the connection got in only
+    /// because its node had not applied that change yet. Earlier connections stay authenticated, as in Redis.
+    /// Thread-safe.
     /// </summary>
     public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
 
-    /// <summary>The time of the entry since which the default user needs a password; 0 if it does not.</summary>
+    /// <summary>
+    /// The time of the entry that made the default user require authentication; 0 if it requires none.
+    /// </summary>
     public long LockedAt => Volatile.Read(ref _lockedAt);
 
     /// <summary>
@@ -77,7 +80,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <summary>Applies a user received from another shard group. Null rules mean that the user was deleted.</summary>
     public void Adopt(string name, string? rules)
     {
-        // Nodes of either group may configure a local user of this name, so assume that one must be hidden.
+        // Nodes of either group may configure a local user of this name, so assume that there is a local user to hide.
         if (rules is null)
             Delete(name, isLocal: true);
         else
@@ -100,8 +103,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <param name="wasLocal">Whether the user derives from a locally configured user, which it now hides.</param>
     public void Set(string name, AclRights rights, bool wasLocal)
     {
-        bool hidesOwn = wasLocal || (_users.TryGetValue(name, out SharedUser? known) && known.HidesLocal);
-        _users = _users.SetItem(name, new SharedUser(rights, hidesOwn));
+        bool hidesLocal = wasLocal || (_users.TryGetValue(name, out SharedUser? known) && known.HidesLocal);
+        _users = _users.SetItem(name, new SharedUser(rights, hidesLocal));
 
         changed(name);
         CountChange();
@@ -137,7 +140,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             extras.Add(LockedAtField, AclText.Bytes(_lockedAt.ToString(CultureInfo.InvariantCulture)));
     }
 
-    /// <summary>Snapshots of release 0.2.0 lack the other fields, so upgraded members may differ in them.</summary>
+    /// <summary>
+    /// Writes only the users. The revision and the lock time are left out of the digest, because snapshots of release
+    /// 0.2.0 lack them, so upgraded members may have different values.
+    /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {
         StringBuilder text = new();

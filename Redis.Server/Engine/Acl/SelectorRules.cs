@@ -5,7 +5,8 @@ namespace Redis.Server.Engine;
 /// <summary>Applies the key, channel and command rules of one selector.</summary>
 /// <param name="table">The command table.</param>
 /// <param name="groupVersion">
-/// The group version. Older members reject Valkey's rules and rules about unimplemented commands.
+/// The feature level that all members of the Raft group support. Older members reject Valkey's rules and rules about
+/// unimplemented commands.
 /// </param>
 internal sealed class SelectorRules(CommandTable table, int groupVersion)
 {

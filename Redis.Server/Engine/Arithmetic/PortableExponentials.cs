@@ -1,13 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Exponentials, logarithms and powers with the same bits on every processor and system. <see cref="Math"/> calls the
-/// C library, whose last digit depends on both, so replicas would diverge.
+/// Exponentials, logarithms and powers whose results are bit-identical on every processor and operating system.
+/// <see cref="Math"/> calls the C library, whose results differ in the last digit between platforms, so replicas would
+/// diverge.
 /// </summary>
 /// <remarks>
 /// Exp, Log and Pow are computed to about 65 bits and rounded once, so they almost always equal glibc's. Log10 and the
-/// hyperbolic functions use the same identities as glibc, for the same reason. The results are part of
-/// <see cref="GroupVersion.PortableMath"/>: changing any bit needs a new group version.
+/// hyperbolic functions use the same identities as glibc, so that they too match glibc's results. The results are part
+/// of <see cref="GroupVersion.PortableMath"/>: changing any bit needs a new group version.
 /// </remarks>
 internal static class PortableExponentials
 {

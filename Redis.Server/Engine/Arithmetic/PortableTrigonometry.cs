@@ -3,8 +3,8 @@ using System.Numerics;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Trigonometric functions with the same bits on every processor and system; see <see cref="PortableExponentials"/>.
-/// They are computed to about 65 bits and rounded once.
+/// Trigonometric functions whose results are bit-identical on every processor and operating system; see
+/// <see cref="PortableExponentials"/>. They are computed to about 65 bits and rounded once.
 /// </summary>
 internal static class PortableTrigonometry
 {

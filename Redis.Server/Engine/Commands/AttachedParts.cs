@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// State that other code attaches to an object such as a <see cref="CommandContext"/>, one instance per type. The owner
-/// need not know these types; their users declare extension properties for them.
+/// need not know these types; the code that uses a type declares an extension property for it.
 /// </summary>
 internal sealed class AttachedParts<TOwner>(TOwner owner)
 {

@@ -20,20 +20,14 @@ internal enum UnblockReason : byte
 
 /// <summary>Implements blocking commands (BLPOP, XREAD BLOCK, …) in the replicated state machine.</summary>
 /// <remarks>
-/// <para>
-/// Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or they
-/// would diverge. Waiters are therefore replicated state, identified by the entry that blocked, and their deadlines are
-/// in cluster time.
-/// </para>
-/// <para>
-/// A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/> times out
-/// expired waiters. After it, <see cref="EndEntry"/> runs the waiters of keys that became ready, in arrival order.
-/// </para>
-/// <para>
-/// Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended until their node
-/// confirms them (<see cref="BeginTerm"/>), so that an element is not popped for a client that left while there was no
-/// leader.
-/// </para>
+/// <para> Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or
+/// they would diverge. Blocked clients (waiters) are therefore replicated state. A waiter is identified by the log
+/// entry of its command, and its deadline is compared with entry timestamps (cluster time), never with a local clock.
+/// </para> <para> A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/>
+/// times out expired waiters. After it, <see cref="EndEntry"/> runs the waiters of keys that became ready, in arrival
+/// order. </para> <para> Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended
+/// until their node confirms that their clients are still connected (<see cref="BeginTerm"/>), so that an element is
+/// not popped for a client that left while there was no leader. </para>
 /// </remarks>
 internal sealed class BlockingCommands
 {
@@ -49,14 +43,20 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>
-    /// Delivers deferred replies. If null, no command blocks. It must be set on all replicas or on none.
+    /// Delivers the replies of commands that have blocked. If null, no command blocks. It must be set on all replicas
+    /// or on none.
     /// </summary>
     public IWaiterReplies? Replies { get; set; }
 
-    /// <summary>The session id of the node that proposed the current entry; 0 if unknown.</summary>
+    /// <summary>
+    /// The session id of the node that proposed the current entry, which identifies one run of that node; 0 if unknown.
+    /// </summary>
     public long SessionId { get; set; }
 
-    /// <summary>The original deadline of a resumed command; 0 to use the command's own timeout.</summary>
+    /// <summary>
+    /// The original deadline of a command that blocks again after its wait was interrupted; 0 to use the command's own
+    /// timeout.
+    /// </summary>
     public long ResumedDeadline { get; set; }
 
     /// <summary>Whether the last command blocked. Its reply will be delivered through <see cref="Replies"/>.</summary>
@@ -157,7 +157,8 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>
-    /// Makes a waiter fail with <paramref name="error"/> when it would be served. An empty error lifts the refusal.
+    /// Makes a waiter fail with <paramref name="error"/> when it would be served. An empty error lets the waiter be
+    /// served normally again.
     /// </summary>
     public void Refuse(EntryPosition id, ReadOnlySpan<byte> error)
     {
@@ -175,7 +176,9 @@ internal sealed class BlockingCommands
         }
     }
 
-    /// <summary>Fails a waiter whose request was retried with the same token. The retry takes its place.</summary>
+    /// <summary>
+    /// Fails a waiter whose request was retried with the same idempotency token. The retry takes its place.
+    /// </summary>
     public void Supersede(BlockedClient client) =>
         End(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
 
@@ -183,9 +186,10 @@ internal sealed class BlockingCommands
     public void UnblockAll() => Unblock(static _ => true);
 
     /// <summary>
-    /// Called at the first entry of a new leader. Waiters without a node id (release 0.1.0) were clients of the old
-    /// leader, and fail. The others are suspended until their nodes confirm them: a client may have disconnected while
-    /// there was no leader to remove its waiter, and a push queued in the meantime would overtake the removal.
+    /// Called at the first entry of a new leader. Waiters without a session id (release 0.1.0) were clients of the old
+    /// leader, and fail. The other waiters are suspended until their nodes confirm them. A client may have disconnected
+    /// while there was no leader to remove its waiter, and a push that was queued in the meantime could be applied
+    /// before the removal, and hand its element to a client that is gone.
     /// </summary>
     public void BeginTerm()
     {
@@ -199,7 +203,10 @@ internal sealed class BlockingCommands
         Replies!.OnSuspended();
     }
 
-    /// <summary>Removes a node's waiters from earlier sessions, and confirms those of its current session.</summary>
+    /// <summary>
+    /// Removes the waiters left from a node's earlier sessions (runs), and reactivates the suspended waiters of its
+    /// current session.
+    /// </summary>
     /// <param name="node">The node id.</param>
     /// <param name="currentSession">The node's current session id; 0 if the node is gone.</param>
     /// <param name="refusal">Returns an error if a waiter's keys cannot be changed now; null to skip the check.</param>

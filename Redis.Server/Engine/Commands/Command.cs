@@ -97,7 +97,10 @@ internal class Command
     /// </summary>
     public int InScriptsSince { get; init; } = GroupVersion.Oldest;
 
-    /// <summary>The group version that removed the command's denyoom flag; 0 if not applicable.</summary>
+    /// <summary>
+    /// The group version from which the command is allowed above maxmemory. At older versions it is treated as denyoom.
+    /// 0 if its behavior has never changed.
+    /// </summary>
     public int DeniesOomBefore { get; init; }
 
     /// <summary>Whether the effect must reach all shard groups before the reply is sent.</summary>
@@ -116,8 +119,8 @@ internal class Command
     public KeySearch? CompletesKeys { get; init; }
 
     /// <summary>
-    /// Replaces <see cref="Keys"/> by parsing the options as the handler does. A keyword search can be misled by a
-    /// repeated option, or by a value that looks like an option.
+    /// Finds the keys by parsing the options as the handler does, instead of using <see cref="Keys"/>. The keyword
+    /// search of a key specification can be misled by a repeated option, or by a value that looks like an option.
     /// </summary>
     public KeySearch? ParsesKeys { get; init; }
 
@@ -167,8 +170,8 @@ internal class Command
 
     /// <summary>
     /// Whether the running time is constant or proportional to the request size, regardless of the stored data. Such
-    /// commands may run inline on a network thread. They are Redis's fast commands, plus those that lack the flag only
-    /// because they take many keys.
+    /// commands may run inline on a network thread. The quick commands are those with Redis's "fast" flag, plus those
+    /// that lack the flag only because they take many keys.
     /// </summary>
     public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.Quick);
 
@@ -181,7 +184,7 @@ internal class Command
     /// <inheritdoc cref="CommandTraits.NeedsCallerRights"/>
     public virtual bool NeedsCallerRights => Has(CommandTraits.NeedsCallerRights);
 
-    /// <summary>Whether it changes data.</summary>
+    /// <summary>Whether the command changes data.</summary>
     public bool IsWrite => Has(CommandFlags.Write);
 
     /// <summary>
@@ -192,10 +195,10 @@ internal class Command
     /// <summary>Whether the command may change data. CLIENT PAUSE WRITE delays such commands.</summary>
     public bool MayWrite => (Flags & (CommandFlags.Write | CommandFlags.MayReplicate)) != 0;
 
-    /// <summary>Whether it reads or changes data.</summary>
+    /// <summary>Whether the command reads or changes data.</summary>
     public bool AccessesData => MayWrite || Has(CommandFlags.ReadOnly);
 
-    /// <summary>Whether it goes through the log.</summary>
+    /// <summary>Whether the command goes through the Raft log.</summary>
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
 
     /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
