@@ -3,7 +3,10 @@ using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting;
 
-/// <summary>Rewrites Lua 5.4 error messages to the wording of Lua 5.1.</summary>
+/// <summary>
+/// Rewrites the error messages of Lua 5.4, which this server embeds, to the wording of Lua 5.1, which Redis embeds. The
+/// "prelude" is the Lua code that this server loads before any script, to provide Lua 5.1's library functions.
+/// </summary>
 internal static partial class ScriptErrors
 {
     /// <summary>Returns the message that Lua 5.1 would have raised.</summary>
@@ -11,20 +14,20 @@ internal static partial class ScriptErrors
     /// <param name="place">The script location that replaces a location inside the prelude.</param>
     public static string ToLua51Message(string message, LuaLocation? place)
     {
-        Match own = PreludeLocation().Match(message);
-        bool isOwn = own.Success;
-        if (isOwn)
+        Match preludeMatch = PreludeLocation().Match(message);
+        bool isInPrelude = preludeMatch.Success;
+        if (isInPrelude)
         {
-            // Lua 5.1 implements the prelude's functions in C, so they have no source location, and their argument
-            // errors report the caller's location.
-            message = message[own.Length..];
+            // The error was raised inside the prelude. Lua 5.1 implements these functions in C, so there they have no
+            // source location, and an argument error reports the location of the calling script.
+            message = message[preludeMatch.Length..];
             if (!message.StartsWith("attempt to ", StringComparison.Ordinal) && place is { } script)
                 message = $"{script.ShortSource}:{script.Line}: {message}";
         }
 
         message = WithName().Replace(message, match =>
         {
-            if (isOwn)
+            if (isInPrelude)
             // Hide the names of the prelude's variables.
             {
                 return $"attempt to {match.Groups["what"].Value} a {match.Groups["type"].Value} value";

@@ -3,7 +3,9 @@ using System.Text;
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>A script's parsed shebang line, such as "#!lua flags=no-writes,allow-oom".</summary>
-/// <param name="HasHeader">Whether there is a shebang line. Without one, the rules before Redis 7 apply.</param>
+/// <param name="HasHeader">
+/// Whether there is a shebang line. A script without one declares no flags, and runs as scripts did before Redis 7.
+/// </param>
 /// <param name="Flags">The declared flags.</param>
 /// <param name="CodeStart">
 /// The offset of the code. It points at the shebang line's newline, to preserve line numbers.
@@ -20,7 +22,10 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
     /// <summary>Whether the text starts with a shebang.</summary>
     public static bool HasShebang(ReadOnlySpan<byte> text) => text.StartsWith("#!"u8);
 
-    /// <summary>Parses the shebang line of an EVAL script, if any. Returns false with an error reply.</summary>
+    /// <summary>
+    /// Parses the shebang line of an EVAL script, if any. If the line is invalid, returns false and sets
+    /// <paramref name="error"/> to the error reply.
+    /// </summary>
     public static bool TryRead(ReadOnlySpan<byte> script, out ScriptHeader header, out string error)
     {
         header = default;

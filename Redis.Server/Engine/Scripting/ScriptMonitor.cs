@@ -8,7 +8,7 @@ internal enum ScriptVerdict
     /// <summary>The script was stopped by SCRIPT KILL or FUNCTION KILL.</summary>
     Killed,
 
-    /// <summary>The script exceeded script-max-memory on the deciding node.</summary>
+    /// <summary>The script exceeded script-max-memory on the node that gave the verdict.</summary>
     OutOfMemory,
 
     /// <summary>A snapshot is replacing the state, so the script's result no longer matters.</summary>
@@ -25,12 +25,13 @@ internal enum ScriptVerdict
 /// <para>
 /// The script therefore pauses after each fixed amount of work, at the same instruction on every replica. The leader
 /// appends a <see cref="ScriptVerdict"/> to the log, identified by the script's entry index and a sequence number.
-/// Every replica waits for that verdict and follows it, also when it replays the log. Replies to node-local commands
-/// are agreed in the same way.
+/// Every replica waits for that verdict and follows it, also when it replays the log. If the script calls a node-local
+/// command, whose reply differs between nodes, the leader appends its own reply to the log in the same way, and every
+/// replica uses that reply.
 /// </para>
 /// <para>
-/// A script that runs as a read executes on one node only, which can stop it immediately. In both cases, other clients
-/// receive BUSY once the script has run for busy-reply-threshold.
+/// A script that runs as a read, without a log entry, executes on one node only, which can stop it immediately. For
+/// both kinds of script, other clients receive BUSY once the script has run for busy-reply-threshold.
 /// </para>
 /// </summary>
 /// <remarks>Used only on the apply thread, except for <see cref="BusyError"/>.</remarks>

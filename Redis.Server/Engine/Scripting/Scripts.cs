@@ -60,6 +60,7 @@ internal sealed class Scripts : IDisposable
 
     public void Dispose() => _engine?.Dispose();
 
+    // Whether a script that calls this command can still run as a read, without a log entry.
     private bool IsRead(string name) =>
         Context.Table.Find(Encoding.Latin1.GetBytes(name))
             is { Subcommands.Count: 0, MayWrite: false, EntersLog: false } command

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>A blocked command, such as BLPOP, that waits for one of its keys.</summary>
+/// <summary>A waiter: a blocked command, such as BLPOP, that waits for data at one of its keys.</summary>
 /// <param name="Id">The id of the command's log entry, which identifies the waiter.</param>
 /// <param name="Deadline">The cluster time at which it times out, or long.MaxValue for never.</param>
 /// <param name="Type">The type that it waits for. A key of another type does not wake it.</param>
@@ -11,20 +11,21 @@ internal sealed record BlockedClient(
     EntryPosition Id, long Deadline, RedisType Type, byte[][] Keys, byte[] Frame, int Database = 0)
 {
     /// <summary>
-    /// Whether this is XREADGROUP. It is rerun when its consumer group may have been deleted, so that the client gets
-    /// an error.
+    /// Whether this is XREADGROUP. Such a command is rerun when its consumer group may have been deleted, so that the
+    /// client gets an error instead of waiting on.
     /// </summary>
     public bool IsGroupRead { get; } = Type == RedisType.Stream && IsXReadGroup(Frame);
 
     /// <summary>
-    /// Whether this may be XREADGROUP with CLAIM, which also waits for other consumers' pending entries to become idle.
-    /// It must be rechecked at <see cref="WakeAt"/>.
+    /// Whether this may be XREADGROUP with CLAIM (any argument "claim" counts). That command also waits for other
+    /// consumers' pending entries to become idle. It must be rechecked at <see cref="WakeAt"/>.
     /// </summary>
     public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame)
         && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
 
     /// <summary>
-    /// The earliest time at which an entry can be claimed. This is a cache, not replicated state; 0 is always safe.
+    /// The earliest time at which a pending stream entry can be claimed. This is a cache, not replicated state; 0 is
+    /// always safe.
     /// </summary>
     public long WakeAt { get; set; }
 
@@ -34,14 +35,17 @@ internal sealed record BlockedClient(
     /// </summary>
     public bool WritesSecondKey { get; init; }
 
-    /// <summary>The id of the process incarnation that the client is connected to, or 0 if unknown.</summary>
+    /// <summary>
+    /// Identifies the node that the client is connected to and the current run of that node's process; 0 if unknown.
+    /// </summary>
     public long IncarnationId { get; init; }
 
     /// <summary>The id of the node that the client is connected to.</summary>
     public int Node => (int)(IncarnationId >> 32);
 
     /// <summary>
-    /// Whether the waiter is not served until its node confirms it (<see cref="BlockingCommands.BeginTerm"/>).
+    /// Whether the waiter must not be served, because the leader has changed and the client's node has not yet
+    /// confirmed that the client is still connected (<see cref="BlockingCommands.BeginTerm"/>).
     /// </summary>
     public bool IsSuspended { get; set; }
 
@@ -97,7 +101,7 @@ internal sealed class BlockedClients
     /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
-    /// <summary>The number of waiters that will modify a second key. Readable from any thread.</summary>
+    /// <summary>The number of waiters that will modify a second key. May be read from any thread.</summary>
     public int SecondKeyWriters => _secondKeyWriters;
 
     /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>
@@ -107,8 +111,8 @@ internal sealed class BlockedClients
     public long EarliestDeadline => _byDeadline.Count == 0 ? long.MaxValue : _byDeadline.Min.Deadline;
 
     /// <summary>
-    /// The next time at which a waiter times out or may be able to claim. The leader proposes an entry when its clock
-    /// passes this time.
+    /// The next time at which a waiter times out or may be able to claim a pending stream entry. When the leader's
+    /// clock passes this time, the leader proposes a log entry, which advances cluster time on all replicas.
     /// </summary>
     public long NextDueTime => _byWake.Count == 0 ? EarliestDeadline
         : Math.Min(EarliestDeadline, Math.Max(_byWake.Min.Time, _lastWakeCheck + MinWakeInterval));
@@ -126,7 +130,7 @@ internal sealed class BlockedClients
     /// <summary>Whether a key has become ready since its waiters were last served.</summary>
     public bool HasReady => _ready.Count > 0;
 
-    /// <summary>Returns the waiter with this entry id, or null.</summary>
+    /// <summary>Returns the waiter that this log entry created, or null.</summary>
     public BlockedClient? Find(EntryPosition id) => _byId.GetValueOrDefault(id);
 
     /// <summary>The waiter whose request has this token, or null.</summary>
@@ -141,7 +145,7 @@ internal sealed class BlockedClients
         _byToken[SipHash.Hash(once.Token)] = _byId[id];
     }
 
-    /// <summary>Adds a waiter behind the existing ones on each of its keys.</summary>
+    /// <summary>Adds a waiter after the existing ones on each of its keys.</summary>
     public void Add(BlockedClient client)
     {
         _byId.Add(client.Id, client);
@@ -269,8 +273,8 @@ internal sealed class BlockedClients
     }
 
     /// <summary>
-    /// Marks keys as ready before a database's content is swapped: those that will exist, and streams that XREADGROUP
-    /// is blocked on.
+    /// Called before SWAPDB replaces a database's content. Marks as ready the awaited keys that exist in the new
+    /// content, and the streams of the old content that an XREADGROUP is blocked on.
     /// </summary>
     public void OnSwapping(int database, Keyspace before, Keyspace after)
     {

@@ -51,10 +51,12 @@ internal sealed record DataOptions
     public (long Duration, long MaxSize) StreamIdmp { get; init; } =
         (StreamProducers.DefaultDuration, StreamProducers.DefaultMaxSize);
 
-    /// <summary>databases</summary>
+    /// <summary>databases: the number of databases that SELECT accepts.</summary>
     public int Databases { get; init; } = 16;
 
-    /// <summary>once-retention: how long replies to requests with a token are kept, in milliseconds.</summary>
+    /// <summary>
+    /// once-retention: how long the reply to a request with an idempotency token is kept for retries, in milliseconds.
+    /// </summary>
     public long OnceRetention { get; init; } = 600_000;
 
     /// <summary>Whether expired keys are removed actively, and not only on access (DEBUG SET-ACTIVE-EXPIRE).</summary>

@@ -68,8 +68,8 @@ internal sealed class Databases
     public long ExpiryCutoff { get; private set; }
 
     /// <summary>
-    /// Disables expiry until <see cref="Now"/> is next set, for commands replicated from a server that deletes expired
-    /// keys itself.
+    /// Disables expiry until <see cref="Now"/> is next set, for commands replicated from an upstream Redis. That server
+    /// decides when keys expire, and sends a DEL for each.
     /// </summary>
     public void SuspendExpiry() => ExpiryCutoff = long.MinValue;
 
@@ -97,13 +97,15 @@ internal sealed class Databases
     public bool IsNoTouch { get; set; }
 
     /// <summary>
-    /// The leader's wall clock during a read, otherwise 0. A key that has expired by this clock but not by
-    /// <see cref="Now"/> sets <see cref="SawExpiredKey"/>, and the read must wait for cluster time to catch up.
+    /// The leader's wall clock during a read, otherwise 0. Cluster time (<see cref="Now"/>) advances only with log
+    /// entries, so it can lag behind this clock. A read that finds a key whose expiry lies between the two sets
+    /// <see cref="SawExpiredKey"/>, and is run again after a new log entry has advanced cluster time.
     /// </summary>
     public long LeaderClock { get; set; }
 
     /// <summary>
-    /// Whether a read found a key that has expired only by <see cref="LeaderClock"/>. The reader resets it.
+    /// Whether the current read found a key that has expired by <see cref="LeaderClock"/> but not yet by
+    /// <see cref="Now"/>. The code that starts a read resets this flag.
     /// </summary>
     public bool SawExpiredKey { get; set; }
 
@@ -124,7 +126,9 @@ internal sealed class Databases
     /// </summary>
     public FrozenStrings? FrozenStrings { get; private set; }
 
-    /// <summary>The same for the digest in progress.</summary>
+    /// <summary>
+    /// The long strings that the digest in progress has yet to hash; null if no digest is in progress.
+    /// </summary>
     public FrozenStrings? DigestedStrings { get; set; }
 
     /// <summary>The number of clients on this node that watch keys.</summary>
@@ -133,11 +137,11 @@ internal sealed class Databases
     /// <summary>The number of keys that clients on this node watch.</summary>
     public long WatchedKeys => Sum(static keyspace => keyspace.WatchedKeys);
 
-    /// <summary>The number of keys. Readable from any thread.</summary>
+    /// <summary>The number of keys. May be read from any thread.</summary>
     public long Count => Sum(static keyspace => keyspace.Count);
 
     /// <summary>
-    /// The estimated bytes of all keys, values, tables and stored replies, as of the last entry. Readable from any
+    /// The estimated bytes of all keys, values, tables and stored replies, as of the last entry. May be read from any
     /// thread.
     /// </summary>
     public long UsedMemory => Volatile.Read(ref _usedMemory) + StoredReplies.MemoryBytes;
@@ -196,8 +200,8 @@ internal sealed class Databases
     /// <summary>Unsubscribes an observer.</summary>
     public void RemoveObserver(IKeyspaceObserver observer)
     {
-        IKeyspaceObserver[] left = [.. Observers.Where(other => other != observer)];
-        Observer = left.Length > 1 ? new KeyspaceObservers(left) : left.FirstOrDefault();
+        IKeyspaceObserver[] remaining = [.. Observers.Where(other => other != observer)];
+        Observer = remaining.Length > 1 ? new KeyspaceObservers(remaining) : remaining.FirstOrDefault();
     }
 
     /// <summary>
@@ -215,7 +219,10 @@ internal sealed class Databases
         }
     }
 
-    /// <summary>Records a database's first modification since <see cref="EndEntry"/>.</summary>
+    /// <summary>
+    /// Registers a database for the next <see cref="EndEntry"/>. Called on the database's first modification in a log
+    /// entry.
+    /// </summary>
     public void MarkModified(Keyspace keyspace) => _changed.Add(keyspace);
 
     /// <summary>
@@ -235,12 +242,13 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Whether <see cref="Defragment"/> could reclaim fragmented memory. Readable from any thread.
+    /// Whether <see cref="Defragment"/> could reclaim fragmented memory. May be read from any thread.
     /// </summary>
     public bool IsFragmented => Array.Exists(_used, static keyspace => keyspace.IsFragmented);
 
     /// <summary>
-    /// Defragments for a fraction of a millisecond. Applying entries does this too; call it while the log is idle.
+    /// Defragments for a fraction of a millisecond. Each applied log entry also defragments a little, so this call is
+    /// needed only while the log is idle.
     /// </summary>
     public void Defragment()
     {

@@ -28,7 +28,9 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
     /// <summary>Whether the key exists.</summary>
     public bool Contains(ReadOnlySpan<byte> key) => IndexOf(key) >= 0;
 
-    /// <summary>The key's value by reference; an absent key is added (its bytes copied) with a default value.</summary>
+    /// <summary>
+    /// Returns a reference to the key's value. If the key is absent, a copy of it is added with a default value.
+    /// </summary>
     public ref TValue GetOrAdd(ReadOnlySpan<byte> key, out bool existed) =>
         ref ValueAt(GetOrAddIndex(key, out existed));
 

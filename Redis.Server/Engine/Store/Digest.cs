@@ -4,12 +4,15 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A 128-bit digest of a sequence of parts; unordered collections sum up their elements' digests.
+/// A 128-bit digest of a sequence of parts; the digest of an unordered collection is the sum of its elements' digests.
 /// For comparing replicas, not for security.
 /// </summary>
 internal struct Digest : IEquatable<Digest>
 {
-    /// <summary>What adding a key or an element costs in addition to its bytes, expressed in bytes.</summary>
+    /// <summary>
+    /// The fixed cost of hashing one key or element, as an equivalent number of bytes. Incremental digests charge it
+    /// against their budget per step.
+    /// </summary>
     public const int ItemCost = 64;
 
     private ulong _a;
@@ -17,7 +20,7 @@ internal struct Digest : IEquatable<Digest>
 
     public readonly UInt128 Value => new(_a, _b);
 
-    /// <summary>The digest of all databases: equal on equal replicas.</summary>
+    /// <summary>Computes the digest of all databases. Replicas with the same data get the same digest.</summary>
     public static Digest Of(Databases databases)
     {
         Digest all = default;

@@ -5,16 +5,17 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// A point-in-time digest of all replicated state, computed in steps between log entries. It is used only on the apply
-/// thread, and may run beside a <see cref="SnapshotView"/>.
+/// thread, and may run at the same time as a <see cref="SnapshotView"/>.
 /// </summary>
 /// <remarks>
-/// The digest is a sum over the keys, so their order does not matter. A key that is about to change before the walk
-/// reaches it is added first. A large value is frozen instead, and added in parts later. Encodings, access times and
-/// expired keys are left out, because clients of different members cannot tell states apart by them.
+/// The digest is a sum over the keys, so their order does not matter. <see cref="Step"/> walks the keys by index. A key
+/// that is about to change before the walk reaches it is hashed at once. For a large value, a copy-on-write ("frozen")
+/// copy is taken instead, and hashed piece by piece later. Encodings, access times and expired keys are left out: they
+/// may differ between replicas that hold the same data.
 /// </remarks>
 internal sealed class DigestView
 {
-    // A collection of more bytes than this is frozen and added in parts.
+    // A collection of more bytes than this is frozen and hashed piece by piece.
     private const int LargeValue = 64 * 1024;
 
     private readonly Databases _databases;
@@ -88,13 +89,13 @@ internal sealed class DigestView
         key.Add(database);
         key.Add(keys.KeyAt(index));
         key.Add(expiry);
-        RedisValue apart = keys.OutOfLineValueAt(index);
-        if (apart.FreezeString() is { } text)
+        RedisValue outOfLine = keys.OutOfLineValueAt(index);
+        if (outOfLine.FreezeString() is { } text)
         {
             _strings.Add(text);
             _parts.Enqueue(AddString(key, text));
         }
-        else if (apart.Object is { MemoryBytes: > LargeValue } large)
+        else if (outOfLine.Object is { MemoryBytes: > LargeValue } large)
         {
             _parts.Enqueue(AddCollection(key, large.Freeze()));
         }
@@ -120,7 +121,10 @@ internal sealed class DigestView
         return 0;
     }
 
-    /// <summary>The order of the fields is ignored, because that of cached scripts differs between members.</summary>
+    /// <summary>
+    /// Queues the state other than keys, as the name-value fields that a snapshot would store. The order of the fields
+    /// is ignored, because nodes list their cached scripts in different orders.
+    /// </summary>
     private void AddParts(IEnumerable<ISnapshotPart> parts)
     {
         RdbExtras extras = [];
@@ -155,21 +159,22 @@ internal sealed class DigestView
     }
 
     /// <summary>
-    /// The expiry time is left out, because <see cref="StoredReplies.ExpireBy"/> changes it in place.
+    /// Hashes the first stored reply in the buffer and returns its length. Its expiry time is left out, because
+    /// <see cref="StoredReplies.ExpireBy"/> changes it in place.
     /// </summary>
     private int AddAnswer(ReadOnlySpan<byte> records)
     {
-        StoredReply answer = StoredReplies.First(records);
-        if (answer.ExpiresAt > _now)
+        StoredReply stored = StoredReplies.First(records);
+        if (stored.ExpiresAt > _now)
         {
             Digest one = default;
-            one.Add((long)answer.Fingerprint);
-            one.Add(answer.Token);
-            one.Add(answer.Reply);
+            one.Add((long)stored.Fingerprint);
+            one.Add(stored.Token);
+            one.Add(stored.Reply);
             _sum.AddUnordered(one);
         }
 
-        return answer.Length;
+        return stored.Length;
     }
 
     private IEnumerator<int> AddString(Digest key, FrozenString text)
@@ -198,8 +203,10 @@ internal sealed class DigestView
 
 /// <summary>The keys of one database in a <see cref="DigestView"/>, and which of them it has added.</summary>
 /// <remarks>
-/// The marks belong to indexes, not to keys. That suffices because both indexes are added before a key moves, and a new
-/// key gets an index that is either beyond <see cref="Count"/> or was added when its previous key left.
+/// One bit per table index records whether the key that was at that index when the digest began has been hashed.
+/// Tracking indexes suffices although keys move: before a removal moves the last key into the gap, both keys are
+/// hashed. A new key therefore gets either an index of at least <see cref="Count"/> or one whose bit is already set,
+/// and is skipped.
 /// </remarks>
 internal sealed class DigestSection(DigestView view, int database, KeyTable keys, ExpiryHeap expiries)
 {
@@ -211,7 +218,10 @@ internal sealed class DigestSection(DigestView view, int database, KeyTable keys
     /// <summary>The index of the next key to visit.</summary>
     public int Next { get; set; }
 
-    /// <summary>Adds the original key at an index unless that was done. Returns the number of bytes hashed.</summary>
+    /// <summary>
+    /// Hashes the key that was at this index when the digest began, unless it is already hashed. Returns the number of
+    /// bytes hashed.
+    /// </summary>
     public long Add(int index)
     {
         if (index >= Count || _isAdded[index])

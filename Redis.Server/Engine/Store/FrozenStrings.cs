@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The long strings that a snapshot in progress has yet to write. They are tracked by buffer, because they may move to
-/// other keys or databases meanwhile.
+/// The long strings that a snapshot in progress has yet to write. They are identified by their buffer and not by their
+/// key, because RENAME or MOVE may give a string another key while the snapshot runs.
 /// </summary>
 internal sealed class FrozenStrings
 {
@@ -14,7 +14,9 @@ internal sealed class FrozenStrings
 
     public void Clear() => _strings.Clear();
 
-    /// <summary>Saves a range of a string for the snapshot before it is modified in place.</summary>
+    /// <summary>
+    /// Called before a range of a string is modified in place. Copies the old bytes if the snapshot still needs them.
+    /// </summary>
     public void Save(Span<byte> buffer, int start, int count)
     {
         foreach (FrozenString frozen in _strings)

@@ -30,11 +30,15 @@ internal abstract class HashTable<TItem>
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
     private int[] _buckets = new int[MinBuckets];
+
+    // During a rehash, the new bucket array; otherwise null.
     private int[]? _target;
+
+    // During a rehash, the number of old buckets whose entries have moved to the new array.
     private int _migrated;
 
-    // Marks the chunks that a frozen copy shares. They are copied before an item changes. Links may change freely,
-    // because the copy does not read them.
+    // Marks the chunks that are shared with a frozen copy (see ShareWith). Such a chunk is cloned before one of its
+    // items changes. Entry.Next may change without cloning, because the frozen copy never reads it.
     private bool[]? _isShared;
 
     protected struct Entry
@@ -84,18 +88,19 @@ internal abstract class HashTable<TItem>
     {
         for (int i = 0; i < hashes.Length; i++)
             links[i] = Bucket(hashes[i]);
-        uint open = 0;
+        // Bit i is set while the lookup of hashes[i] still has a chain entry to examine.
+        uint pending = 0;
         for (int i = 0; i < hashes.Length; i++)
-            open |= Approach(links[i]) << i;
-        while (open != 0)
+            pending |= Approach(links[i]) << i;
+        while (pending != 0)
         {
-            uint left = open;
-            for (open = 0; left != 0; left &= left - 1)
+            uint left = pending;
+            for (pending = 0; left != 0; left &= left - 1)
             {
                 int i = System.Numerics.BitOperations.TrailingZeroCount(left);
                 ref Entry entry = ref At(links[i] - 1);
                 if (entry.Hash != hashes[i])
-                    open |= Approach(links[i] = entry.Next) << i;
+                    pending |= Approach(links[i] = entry.Next) << i;
             }
         }
 
@@ -150,7 +155,7 @@ internal abstract class HashTable<TItem>
         _target = null;
         for (int i = 0; i < count; i++)
             At(indexes[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
-        // The result is the same as if they had been added in this order.
+        // Rebuild the bucket chains as if the entries had been added in their new order.
         for (int i = 0; i < count; i++)
         {
             ref Entry entry = ref At(i);
@@ -182,8 +187,9 @@ internal abstract class HashTable<TItem>
     /// <summary>
     /// One step of SCAN (Redis's dictScan, Pieter Noordhuis's reverse binary iteration): appends the indexes of one
     /// bucket's entries to <paramref name="found"/> and returns the next cursor, 0 at the end. Every entry that exists
-    /// throughout the scan is returned at least once. The cursor uses a bucket count derived from <see cref="Count"/>,
-    /// not the actual one, because scripts can scan and must get the same result on every replica.
+    /// throughout the scan is returned at least once. The cursor runs over virtual buckets, whose number depends only
+    /// on <see cref="Count"/>. The actual number of buckets can differ between replicas, and a script that scans must
+    /// get the same result on all of them.
     /// </summary>
     public ulong Scan(ulong cursor, List<int> found)
     {
@@ -196,7 +202,7 @@ internal abstract class HashTable<TItem>
         return Reverse(Reverse(cursor | ~mask) + 1);
     }
 
-    /// <summary>Like <see cref="Scan"/>, but over the actual buckets, as release 0.1.0 scans.</summary>
+    /// <summary>Like <see cref="Scan"/>, but over the actual buckets, as release 0.1.0 of this server does.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
         int[] small = _buckets, large = _buckets;
@@ -342,8 +348,8 @@ internal abstract class HashTable<TItem>
     {
         if (_target == null)
             return;
-        // Shrinking takes larger steps: the buckets are mostly empty, and few further changes may come to drive the
-        // rehash.
+        // Shrinking takes larger steps, because the buckets are mostly empty. Also, only adds and removals advance a
+        // rehash, and a table that has just been emptied may see few of them.
         int step = _target.Length > _buckets.Length ? GrowingStep : ShrinkingStep;
         int end = Math.Min(_migrated + step, _buckets.Length);
         while (_migrated < end)

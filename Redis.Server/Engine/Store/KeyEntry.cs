@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The 12-byte table entry of one key. Its name and value are in a record, or in an <see cref="OutOfLineValue"/> (see
-/// <see cref="KeyTable"/>).
+/// The 12-byte table entry of one key. The key's name and value are packed in a record of the
+/// <see cref="RecordArena"/>, or held in an <see cref="OutOfLineValue"/> (see <see cref="KeyTable"/>).
 /// </summary>
 internal struct KeyEntry
 {
@@ -12,7 +12,8 @@ internal struct KeyEntry
     public int ExpirySlot;
 
     /// <summary>
-    /// The epoch of the last snapshot that saved this key (see <see cref="Keyspace.SnapshotEpoch"/>).
+    /// The sequence number (modulo 256) of the last snapshot that saved this key (see
+    /// <see cref="Keyspace.SnapshotEpoch"/>).
     /// </summary>
     public byte SnapshotEpoch;
 

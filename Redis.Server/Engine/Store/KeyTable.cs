@@ -25,7 +25,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     public KeyTable(RecordArena records) => _records = records;
 
-    /// <summary>The bytes used by keys and values. Readable from any thread.</summary>
+    /// <summary>The bytes used by keys and values. May be read from any thread.</summary>
     public long DataBytes => _records.UsedBytes + _outOfLineBytes;
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
@@ -71,17 +71,17 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (IndexOf(key, hash) >= 0)
             return -1;
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
-        PackedValue form = value.Pack(scratch);
+        PackedValue packed = value.Pack(scratch);
         KeyEntry entry = default;
-        if (form.FitsRecord && TryAddRecord(ref entry, key, form.Kind, form.Tag, form.Bytes.Length))
+        if (packed.FitsRecord && TryAddRecord(ref entry, key, packed.Kind, packed.Tag, packed.Bytes.Length))
         {
-            form.Bytes.CopyTo(_records.ValueAt(entry.Record));
+            packed.Bytes.CopyTo(_records.ValueAt(entry.Record));
         }
         else
         {
-            int number = AddOutOfLine(value, RecordArena.NullAddress, key, Count);
-            entry.OutOfLineIndex = number;
-            UpdateMemory(ref _outOfLine[number]);
+            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, Count);
+            entry.OutOfLineIndex = slot;
+            UpdateMemory(ref _outOfLine[slot]);
         }
 
         return Add(entry, hash);
@@ -111,8 +111,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>
-    /// Like <see cref="ValueAt"/>, but returns none for a value packed in a record. Those are never large, streams, or
-    /// hashes with expiring fields.
+    /// Like <see cref="ValueAt"/>, but returns none for a value packed in a record. This suits callers that look only
+    /// for large values, streams or hashes with expiring fields, which are never packed.
     /// </summary>
     public RedisValue OutOfLineValueAt(int index)
     {
@@ -125,7 +125,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     {
         ref KeyEntry entry = ref EntryAt(index);
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
-        // A value that may still be modified through this reference is not packed until the log entry ends.
+        // A value that the caller may still modify in place is not packed until the log entry ends.
         if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref entry, form))
             return;
         if (!entry.IsOutOfLine)
@@ -177,14 +177,15 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     public void RepackModified()
     {
-        foreach (int number in _modified)
-            Repack(number);
+        foreach (int slot in _modified)
+            Repack(slot);
         _modified.Clear();
     }
 
     /// <summary>
-    /// The second phase: frees the records that the log entry removed. All tables must finish the first phase before
-    /// this, because MOVE can leave one referring to another's records.
+    /// The second phase: frees the records that the log entry removed. The tables of all databases must finish
+    /// <see cref="RepackModified"/> first, because after MOVE a value in one table may still point into a record of
+    /// another.
     /// </summary>
     public void EndEntry()
     {
@@ -194,7 +195,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             Defragment(DefragmentStepBytes);
     }
 
-    /// <summary>Whether <see cref="Defragment"/> could reclaim memory. Readable from any thread.</summary>
+    /// <summary>Whether <see cref="Defragment"/> could reclaim memory. May be read from any thread.</summary>
     public bool IsFragmented => _records.IsFragmented || _records.IsEvacuating;
 
     /// <summary>
@@ -336,9 +337,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private int AddOutOfLine(in RedisValue value, uint record, byte[]? name, int index)
     {
-        int number = _outOfLine.Add();
-        _outOfLine[number] = new OutOfLineValue { Value = value, Record = record, Name = name, Entry = index };
-        return number;
+        int slot = _outOfLine.Add();
+        _outOfLine[slot] = new OutOfLineValue { Value = value, Record = record, Name = name, Entry = index };
+        return slot;
     }
 
     private void SetOutOfLine(ref KeyEntry entry, int index, in RedisValue value)
@@ -349,10 +350,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void RemoveOutOfLine(int number)
     {
-        ref OutOfLineValue apart = ref _outOfLine[number];
-        _outOfLineBytes -= apart.Bytes;
-        if (apart.Record != RecordArena.NullAddress)
-            _records.Free(apart.Record);
+        ref OutOfLineValue outOfLine = ref _outOfLine[number];
+        _outOfLineBytes -= outOfLine.Bytes;
+        if (outOfLine.Record != RecordArena.NullAddress)
+            _records.Free(outOfLine.Record);
         _outOfLine.Remove(number);
     }
 

@@ -52,13 +52,16 @@ internal sealed class Keyspace
     public long UsedMemory => _keys.DataBytes + _keys.TableBytes + _expiries.TableBytes + _fieldExpiries.MemoryBytes +
         (Slots?.MemoryBytes ?? 0);
 
-    /// <summary>The index of keys by hash slot; null unless the slots are shared with other groups.</summary>
+    /// <summary>The index of keys by hash slot; null unless <see cref="IndexSlots"/> has enabled it.</summary>
     public SlotIndex? Slots { get; private set; }
 
     /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
     public long TableBytes => UsedMemory - _keys.DataBytes;
 
-    /// <summary>The epoch of the current or last snapshot. A key with this epoch needs no saving.</summary>
+    /// <summary>
+    /// The sequence number (modulo 256) of the current or last snapshot. A key that is marked with this number has
+    /// already been saved, or was created after the snapshot began.
+    /// </summary>
     public byte SnapshotEpoch { get; private set; }
 
     /// <summary>Keys removed by expiry since startup (INFO expired_keys).</summary>
@@ -169,8 +172,8 @@ internal sealed class Keyspace
     /// </summary>
     public void Set(ReadOnlySpan<byte> key, RedisValue value, bool keepExpiry = false)
     {
-        int entry = Prepare(key, value.Type, keepExpiry, out bool isNew);
-        Store(entry, value);
+        int index = Prepare(key, value.Type, keepExpiry, out bool isNew);
+        Store(index, value);
         if (value.Object == null)
             return;
         if (isNew)
@@ -186,29 +189,32 @@ internal sealed class Keyspace
     /// <summary>Sets a key to a string, reusing the previous value's memory if it fits.</summary>
     public void SetString(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool keepExpiry = false)
     {
-        PackedValue form = PackedValue.FromString(value, stackalloc byte[PackedValue.MaxIntegerBytes]);
-        int entry = Prepare(key, RedisType.String, keepExpiry, out _, form.Bytes.Length);
-        _keys.SetString(entry, form);
+        PackedValue packed = PackedValue.FromString(value, stackalloc byte[PackedValue.MaxIntegerBytes]);
+        int index = Prepare(key, RedisType.String, keepExpiry, out _, packed.Bytes.Length);
+        _keys.SetString(index, packed);
     }
 
-    /// <summary>Removes a key. Returns false if it is absent or expired; an expired key is removed as such.</summary>
+    /// <summary>
+    /// Removes a key. Returns false if it is absent or expired; an expired key is still removed, but counts and is
+    /// notified as an expiry.
+    /// </summary>
     /// <param name="key">The key's name.</param>
     /// <param name="isLazy">Whether a large value counts as freed in the background (UNLINK).</param>
     public bool Remove(ReadOnlySpan<byte> key, bool isLazy = false)
     {
         const int lazyFreeThreshold = 64; // Redis's LAZYFREE_THRESHOLD
-        int entry = _keys.IndexOf(key);
-        if (entry < 0)
+        int index = _keys.IndexOf(key);
+        if (index < 0)
             return false;
-        if (AppearsAbsent(in _keys.EntryAt(entry), entry))
+        if (AppearsAbsent(in _keys.EntryAt(index), index))
         {
-            Expire(entry);
+            Expire(index);
             return false;
         }
 
-        if (isLazy && _keys.OutOfLineValueAt(entry).Object is { FreeEffort: > lazyFreeThreshold })
+        if (isLazy && _keys.OutOfLineValueAt(index).Object is { FreeEffort: > lazyFreeThreshold })
             _databases.CountLazilyFreed(1);
-        RemoveEntry(entry);
+        RemoveEntry(index);
         return true;
     }
 
@@ -224,19 +230,19 @@ internal sealed class Keyspace
     /// <summary>Sets the expiry of an existing key, in Unix milliseconds.</summary>
     public void SetExpiry(ReadOnlySpan<byte> key, long at)
     {
-        int entry = _keys.IndexOf(key);
-        BeforeModify(entry);
-        _expiries.Set(entry, at);
+        int index = _keys.IndexOf(key);
+        BeforeModify(index);
+        _expiries.Set(index, at);
     }
 
     /// <summary>Removes the key's expiry; false if it had none.</summary>
     public bool ClearExpiry(ReadOnlySpan<byte> key)
     {
-        int entry = _keys.IndexOf(key);
-        if (entry < 0)
+        int index = _keys.IndexOf(key);
+        if (index < 0)
             return false;
-        BeforeModify(entry);
-        return _expiries.Remove(entry);
+        BeforeModify(index);
+        return _expiries.Remove(index);
     }
 
     /// <summary>
@@ -297,17 +303,17 @@ internal sealed class Keyspace
     /// </summary>
     public bool TryLoad(byte[] key, in RedisValue value, long expiry)
     {
-        int entry = _keys.TryAdd(key, value);
-        if (entry < 0)
+        int index = _keys.TryAdd(key, value);
+        if (index < 0)
             return false;
         BeforeModify();
-        ref KeyEntry added = ref _keys.EntryAt(entry);
+        ref KeyEntry added = ref _keys.EntryAt(index);
         added.AccessSeconds = _databases.AccessSeconds;
         added.SnapshotEpoch = SnapshotEpoch;
         if (value.Object is HashValue { Expiry: not null } hash)
             ScheduleFieldExpiry(key, hash);
         if (expiry >= 0)
-            _expiries.Set(entry, expiry);
+            _expiries.Set(index, expiry);
         return true;
     }
 
@@ -326,8 +332,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Exchanges all keys with another database (SWAPDB). Blocked clients and watches stay with the database number,
-    /// while a snapshot in progress follows the keys.
+    /// Exchanges all keys with another database (SWAPDB). Blocked clients and watches keep their database number. The
+    /// state of a snapshot or digest in progress is swapped together with the keys.
     /// </summary>
     public void Swap(Keyspace other)
     {
@@ -363,7 +369,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Adds a changed field to the next hash notification. Returns <paramref name="isChanged"/>.
+    /// If <paramref name="isChanged"/> is true, lists the field in the next keyspace notification about a hash. Returns
+    /// <paramref name="isChanged"/>.
     /// </summary>
     public bool AddChangedField(ReadOnlySpan<byte> field, bool isChanged = true)
     {
@@ -382,7 +389,7 @@ internal sealed class Keyspace
             Notify(EventClass.TypeChanged, "type_changed"u8, key);
     }
 
-    /// <summary>A keyspace notification, such as (String, "set", key).</summary>
+    /// <summary>Publishes a keyspace notification, such as (String, "set", key).</summary>
     public void Notify(EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key) =>
         _databases.Observer?.OnEvent(Number, kind, name, key);
 
@@ -466,11 +473,11 @@ internal sealed class Keyspace
     /// <summary>One step of SCAN: see <see cref="HashTable{TItem}.Scan"/>.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _keys.Scan(cursor, found);
 
-    /// <summary>One step of SCAN with the cursors of release 0.1.0.</summary>
+    /// <summary>One step of SCAN with the cursor values that release 0.1.0 of this server uses.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found) => _keys.ScanBuckets(cursor, found);
 
     /// <summary>
-    /// Whether <see cref="Defragment"/> could reclaim fragmented memory. Readable from any thread.
+    /// Whether <see cref="Defragment"/> could reclaim fragmented memory. May be read from any thread.
     /// </summary>
     public bool IsFragmented => _keys.IsFragmented;
 
@@ -503,7 +510,8 @@ internal sealed class Keyspace
     {
         if (++SnapshotEpoch == 0)
         {
-            // The epoch wrapped around. Reset the marks, or a key that aborted snapshots skipped could appear saved.
+            // The epoch wrapped around. Reset the marks: if snapshots were aborted before they reached a key, that
+            // key's old mark could equal a new epoch, and the key would wrongly count as saved.
             for (int i = 0; i < _keys.Count; i++)
                 _keys.EntryAt(i).SnapshotEpoch = 0;
             SnapshotEpoch = 1;
@@ -559,32 +567,32 @@ internal sealed class Keyspace
     /// </summary>
     private int Prepare(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
     {
-        int entry = _keys.GetOrAdd(key, out bool existed, length);
-        if (existed && AppearsAbsent(in _keys.EntryAt(entry), entry))
+        int index = _keys.GetOrAdd(key, out bool existed, length);
+        if (existed && AppearsAbsent(in _keys.EntryAt(index), index))
         {
-            Expire(entry);
-            entry = _keys.GetOrAdd(key, out existed, length);
+            Expire(index);
+            index = _keys.GetOrAdd(key, out existed, length);
         }
 
         isNew = !existed;
-        ref KeyEntry found = ref _keys.EntryAt(entry);
+        ref KeyEntry found = ref _keys.EntryAt(index);
         found.AccessSeconds = _databases.AccessSeconds;
         if (!existed)
         {
             BeforeModify();
             found.SnapshotEpoch = SnapshotEpoch;
-            Slots?.OnKeyAdded(entry, key);
+            Slots?.OnKeyAdded(index, key);
             _databases.Observer?.OnEvent(Number, EventClass.New, "new"u8, key);
-            return entry;
+            return index;
         }
 
-        BeforeModify(entry);
-        _databases.Blocked.OnKeyDeleting(Number, key, _keys.OutOfLineValueAt(entry));
+        BeforeModify(index);
+        _databases.Blocked.OnKeyDeleting(Number, key, _keys.OutOfLineValueAt(index));
         if (_databases.Observer is not null)
-            NotifyReplaced(key, _keys.ValueAt(entry).Type, type);
+            NotifyReplaced(key, _keys.ValueAt(index).Type, type);
         if (found.ExpirySlot != 0 && !keepExpiry)
-            _expiries.Remove(entry);
-        return entry;
+            _expiries.Remove(index);
+        return index;
     }
 
     private bool IsExpired(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
@@ -595,6 +603,7 @@ internal sealed class Keyspace
             || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value
                 && AreAllFieldsExpired(value));
 
+    // Also sets SawExpiredKey if a field has expired by the leader's wall clock but not yet by cluster time.
     private bool AreAllFieldsExpired(RedisObject value)
     {
         _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
@@ -602,6 +611,7 @@ internal sealed class Keyspace
         return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
     }
 
+    // Also sets SawExpiredKey if the time has passed by the leader's wall clock but not yet by cluster time.
     private bool IsPast(long expiry)
     {
         if (expiry < _databases.ExpiryCutoff)
@@ -613,22 +623,22 @@ internal sealed class Keyspace
     /// <summary>Removes at most <paramref name="budget"/> expired fields of a hash, and returns their number.</summary>
     private int ExpireFields(byte[] key, int budget)
     {
-        int entry = _keys.IndexOf(key);
-        if (entry < 0 || _keys.OutOfLineValueAt(entry).Object is not HashValue { Expiry: not null })
+        int index = _keys.IndexOf(key);
+        if (index < 0 || _keys.OutOfLineValueAt(index).Object is not HashValue { Expiry: not null })
         {
             _fieldExpiries.Remove(key);
             return 0;
         }
 
-        BeforeModify(entry);
-        HashValue hash = (HashValue)_keys.ValueForWrite(entry).Object!;
+        BeforeModify(index);
+        HashValue hash = (HashValue)_keys.ValueForWrite(index).Object!;
         int removed = hash.RemoveExpired(_databases.Now, budget, this, key);
         ScheduleFieldExpiry(key, hash);
         if (removed > 0)
             SignalModified(key, EventClass.Hash, "hexpired"u8);
         if (hash.Count == 0)
         {
-            RemoveEntry(entry);
+            RemoveEntry(index);
             SignalModified(key, EventClass.Generic, "del"u8);
         }
 

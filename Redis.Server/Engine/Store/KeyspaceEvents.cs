@@ -1,13 +1,13 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Classes of keyspace notifications, with the letters of notify-keyspace-events (KeyspaceEventClasses has the same
-/// bits).
+/// Classes of keyspace notifications, each with its letter in notify-keyspace-events. The option's enum,
+/// KeyspaceEventClasses, uses the same bit values.
 /// </summary>
 [Flags]
 internal enum EventClass
 {
-    /// <summary>g: commands of no type (DEL, EXPIRE, RENAME, …).</summary>
+    /// <summary>g: commands that apply to any type (DEL, EXPIRE, RENAME, …).</summary>
     Generic = 1 << 2,
 
     /// <summary>$: string commands.</summary>

@@ -10,7 +10,10 @@ internal struct OutOfLineValue
     /// <summary>The key's name, or null while the name is still in <see cref="Record"/>.</summary>
     public byte[]? Name;
 
-    /// <summary>The record that holds the name and the previous value until the current log entry is applied.</summary>
+    /// <summary>
+    /// The record that holds the name and the previous value until the current log entry has been applied. In a free
+    /// slot, this field holds the index of the next free slot instead.
+    /// </summary>
     public uint Record;
 
     /// <summary>The key's index in the table, or -1 if this slot is free.</summary>

@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The encoding of a small value in a record. The default instance means that the value cannot be packed.
+/// A small value in the form in which a record of the <see cref="RecordArena"/> stores it. The default instance means
+/// that the value cannot be packed.
 /// </summary>
 internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> bytes, byte tag = 0)
 {

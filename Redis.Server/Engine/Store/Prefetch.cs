@@ -4,8 +4,8 @@ using System.Runtime.Intrinsics.X86;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Asks the processor to load memory into its cache ahead of use. It is only a hint: if the garbage collector has moved
-/// the data, it does no harm, and some processors ignore it.
+/// Asks the processor to load memory into its cache ahead of use. It is only a hint: a stale address, after the garbage
+/// collector has moved the data, does no harm, and some processors ignore the hint.
 /// </summary>
 internal static unsafe class Prefetch
 {

@@ -5,9 +5,10 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Allocates small records in large blocks, which saves 24 bytes per record and garbage collection time. Freed space is
-/// kept in free lists by size, and larger free ranges are split once there is much of it. The remaining fragmentation
-/// is removed by evacuating all blocks into new ones (<see cref="BeginEvacuation"/>).
+/// Allocates records (a key's name and its small value) in large blocks. Compared with one array per record, this saves
+/// 24 bytes each, and garbage collection time. Freed space is kept in free lists by size, and once more than an eighth
+/// of the arena is free, larger free ranges are split for smaller records. The remaining fragmentation is removed by
+/// evacuating all blocks into new ones (<see cref="BeginEvacuation"/>).
 /// </summary>
 internal sealed class RecordArena
 {
@@ -50,10 +51,10 @@ internal sealed class RecordArena
         Array.Fill(_free, NullAddress);
     }
 
-    /// <summary>The bytes used by records. Readable from any thread.</summary>
+    /// <summary>The bytes used by records. May be read from any thread.</summary>
     public long UsedBytes { get; private set; }
 
-    /// <summary>The allocated bytes that hold no record. Readable from any thread.</summary>
+    /// <summary>The allocated bytes that hold no record. May be read from any thread.</summary>
     public long SpareBytes => (_units * Unit) - UsedBytes;
 
     /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>
@@ -242,8 +243,9 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Opens a new block unless free space should be split instead. If it returns false, <paramref name="address"/> is
-    /// the split allocation, or <see cref="NullAddress"/> if the arena is full.
+    /// Opens a new block and returns true, unless the arena is at its size limit or has much free space to reuse. After
+    /// false, <paramref name="address"/> is the space that was split off a larger free range, or
+    /// <see cref="NullAddress"/> if the arena is full.
     /// </summary>
     private bool TryOpenBlock(int units, ref uint address)
     {

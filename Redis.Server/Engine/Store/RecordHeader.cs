@@ -9,7 +9,10 @@ internal enum RecordKind
     Text,
     Hash,
     SortedSet,
+
+    /// <summary>A set of integers, as an intset.</summary>
     Integers,
+
     Set,
     List,
 

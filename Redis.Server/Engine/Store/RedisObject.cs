@@ -61,14 +61,15 @@ internal abstract class RedisObject
     public abstract RedisObject Freeze();
 
     /// <summary>
-    /// Adds the contents to <paramref name="digest"/>, independent of encoding, and of order where the type has none:
-    /// two values that answer all commands alike have the same digest.
+    /// Adds the contents to <paramref name="digest"/>. The result does not depend on the encoding, nor on the element
+    /// order of an unordered type, so two values with the same content have the same digest.
     /// </summary>
     public abstract void AddTo(ref Digest digest);
 
     /// <summary>
-    /// Adds the contents for a <see cref="DigestView"/>, independent of encoding, and yields the bytes of each part.
-    /// The value must be frozen if entries are applied between the parts.
+    /// Adds the contents for a <see cref="DigestView"/>, independent of encoding, in steps, and yields the number of
+    /// bytes hashed in each step. If log entries are applied between the steps, call this on a copy from
+    /// <see cref="Freeze"/>.
     /// </summary>
     public abstract IEnumerable<int> AddInParts(StrongBox<Digest> digest);
 }

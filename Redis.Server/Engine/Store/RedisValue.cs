@@ -27,7 +27,7 @@ internal readonly struct RedisValue
         _bits = bits;
     }
 
-    /// <summary>A list, hash, set or sorted set.</summary>
+    /// <summary>A list, hash, set, sorted set or stream.</summary>
     public RedisValue(RedisObject value)
         : this(value, 0)
     {
@@ -51,7 +51,10 @@ internal readonly struct RedisValue
     /// </summary>
     public static RedisValue FromBuffer(byte[] buffer, int length) => new(buffer, (uint)length | RawFlag);
 
-    /// <summary>Creates a string that takes ownership of an array, or an integer if it is one.</summary>
+    /// <summary>
+    /// Creates a string that takes ownership of an array. If the bytes are the canonical form of an integer, the string
+    /// is integer-encoded instead.
+    /// </summary>
     public static RedisValue FromArray(byte[] value) =>
         Numbers.TryParseInteger(value, out long integer) ? FromInteger(integer) : new(value, (uint)value.Length);
 
@@ -96,7 +99,7 @@ internal readonly struct RedisValue
     /// <summary>Whether this is an integer-encoded string.</summary>
     public bool IsInteger => _data == (object)IntegerMark;
 
-    /// <summary>The list, hash, set or sorted set; null for a string and none.</summary>
+    /// <summary>The list, hash, set, sorted set or stream; null for a string or no value.</summary>
     public RedisObject? Object => _data as RedisObject;
 
     /// <summary>The value's type, or none.</summary>

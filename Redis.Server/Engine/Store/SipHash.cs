@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// SipHash-1-3 (Aumasson, Bernstein) with a fixed key. Every replica computes the same hashes, so a SCAN cursor stays
-/// valid after a leader change. Colliding keys can be found only by computing the keyed hash.
+/// valid after a leader change. The key is no secret, but colliding inputs can be found only by brute force.
 /// </summary>
 internal static class SipHash
 {

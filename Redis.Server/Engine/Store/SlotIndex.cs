@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// An index of keys by hash slot: one doubly linked list of key indexes per slot, at 8 bytes per key. It exists only
-/// when the slots are shared with other groups. It is built incrementally; keys at indexes from <see cref="_indexed"/>
-/// on are not yet linked.
+/// An index of keys by hash slot: one doubly linked list of key indexes per slot, at 8 bytes per key. A key index is a
+/// position in the <see cref="KeyTable"/>. The slot index is optional, because of its memory cost. It is built
+/// incrementally: only the first <see cref="_indexed"/> keys of the table are linked so far.
 /// </summary>
 internal sealed class SlotIndex(KeyTable keys)
 {
@@ -63,8 +63,8 @@ internal sealed class SlotIndex(KeyTable keys)
     public void OnKeyRemoving(int entry)
     {
         int last = keys.Count - 1;
-        bool hadPlace = entry < _indexed;
-        if (hadPlace)
+        bool wasIndexed = entry < _indexed;
+        if (wasIndexed)
             Unlink(entry);
         if (last < _indexed)
         {
@@ -72,7 +72,7 @@ internal sealed class SlotIndex(KeyTable keys)
                 Renumber(last, entry);
             _indexed = last;
         }
-        else if (hadPlace)
+        else if (wasIndexed)
         {
             Link(entry, KeySlot.Of(keys.KeyAt(last)));
         }

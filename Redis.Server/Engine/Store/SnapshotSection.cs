@@ -6,10 +6,13 @@ namespace Redis.Server.Engine;
 /// The state of one database in a <see cref="SnapshotView"/>: its key table and the progress of saving it.
 /// </summary>
 /// <param name="number">The database's number when the snapshot began.</param>
-/// <param name="saveEarly">Saves the key at an index before the walk reaches it.</param>
+/// <param name="saveEarly">
+/// Saves the key at an index out of order, before the snapshot's walk through the table reaches it.
+/// </param>
 internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> saveEarly)
 {
-    // The size of one RDB field of out-of-order keys, which holds pairs of 4-byte numbers.
+    // Keys that are saved early appear out of order in the file. Auxiliary RDB fields of at most this many bytes list
+    // them, as pairs of 4-byte numbers: the key's position in the file, and its original table index.
     private const int OrderFieldLength = 64 * 1024;
 
     private ExpiryHeap _expiries = null!;

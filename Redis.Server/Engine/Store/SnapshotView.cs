@@ -5,8 +5,8 @@ namespace Redis.Server.Engine;
 /// </summary>
 /// <remarks>
 /// It walks the keys of each database by index. A key that is about to be modified, removed or moved before the walk
-/// reaches it is saved first (copy-on-write). A large value is frozen instead, which is cheap, and written in parts
-/// later, so that no step delays the apply thread for long.
+/// reaches it is saved first (copy-on-write). For a large value, a cheap copy-on-write ("frozen") copy is taken instead
+/// and written piece by piece later, so that no step delays the apply thread for long.
 /// <para>
 /// It is used only on the apply thread; only the <see cref="ISnapshotSink"/> is shared.
 /// </para>
@@ -18,7 +18,7 @@ internal sealed class SnapshotView : IDisposable
     // The budget, in bytes, charged for skipping a key that is already saved.
     private const int SkipCost = 8;
 
-    // A collection of more bytes than this is frozen and written in parts.
+    // A collection of more bytes than this is frozen and written piece by piece.
     private const int LargeValue = 64 * 1024;
 
     private readonly Databases _databases;
@@ -34,7 +34,8 @@ internal sealed class SnapshotView : IDisposable
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
     private int _section;
 
-    // The database last selected in the file. The content of _early comes after that of _output.
+    // The database last selected in the file. This covers both outputs, because the content of _earlyOutput is later
+    // appended to _output.
     private SnapshotSection? _selectedSection;
     private bool _isEnded;
     private bool _refusesOldVersions;
@@ -69,8 +70,8 @@ internal sealed class SnapshotView : IDisposable
     /// <param name="sink">Receives the file's bytes.</param>
     /// <param name="compress">rdbcompression: whether long strings are compressed.</param>
     /// <param name="isForOldVersions">
-    /// Whether nodes of peer protocol 1 must be able to load it. Hashes with expiring fields then use a format that
-    /// redis-server 7.0 rejects.
+    /// Whether old nodes, which speak version 1 of the peer protocol, must be able to load the snapshot. Hashes with
+    /// expiring fields then use a format that redis-server 7.0 rejects.
     /// </param>
     public static SnapshotView Begin(
         Databases databases, RdbExtras extras, ISnapshotSink sink, bool compress, bool isForOldVersions = false)
@@ -113,9 +114,9 @@ internal sealed class SnapshotView : IDisposable
             {
                 BeginFrozen(frozen);
             }
-            else if (_section == _sections.Count && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> answers))
+            else if (_section == _sections.Count && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> replies))
             {
-                RdbFile.WriteUncompressedField(_output, StoredRepliesPart.Field, answers.Span);
+                RdbFile.WriteUncompressedField(_output, StoredRepliesPart.Field, replies.Span);
             }
             else if (_section == _sections.Count)
             {
@@ -145,7 +146,9 @@ internal sealed class SnapshotView : IDisposable
             Abort();
     }
 
-    /// <summary>Saves the next key of a database, and returns its cost in addition to the bytes written.</summary>
+    /// <summary>
+    /// Saves the next key of a database. Returns <see cref="SkipCost"/> if the key was already saved, and otherwise 0.
+    /// </summary>
     private int SaveNextKey(SnapshotSection section)
     {
         int index = section.Next++;
@@ -178,7 +181,7 @@ internal sealed class SnapshotView : IDisposable
             return;
         }
 
-        // A key cannot be written in the middle of a large value, so it is buffered until that is finished.
+        // A key cannot be written in the middle of a large value, so it is buffered until the large value is complete.
         RdbOutput output = IsWritingLargeValue ? _earlyOutput : _output;
         SelectDatabase(section, output);
         section.RecordOutOfOrder(index, output);
@@ -268,6 +271,7 @@ internal sealed class SnapshotView : IDisposable
     {
         if (_fieldExpiries is not null && value.Object is HashValue { Expiry: { } times })
         {
+            // Old nodes would ignore the field expiries and keep the fields forever, so make them reject the file.
             if (!_refusesOldVersions)
                 RdbFile.WriteField(output, RdbFile.OrderField, RdbFile.OldVersionRejectionMarker);
             _refusesOldVersions = true;

@@ -17,7 +17,7 @@ internal static class ValueCommands
         : value.IsString && value.Length > 0 ? WriteString(key, value.ToArray(), output)
         : null;
 
-    /// <summary>Whether a piece is the first of a value, which starts by deleting the key.</summary>
+    /// <summary>Whether a piece is the first one of its value. Only a first piece starts with DEL.</summary>
     public static bool IsFirstPiece(ReadOnlySpan<byte> piece) => piece.StartsWith("*2\r\n$3\r\nDEL\r\n"u8);
 
     /// <summary>Writes the DEL command with which every value starts.</summary>
@@ -41,14 +41,14 @@ internal static class ValueCommands
         Delete(key, output);
         for (int next = 0; next < count;)
         {
-            int place = output.BeginDeferred();
+            int headerOffset = output.BeginDeferred();
             output.BulkString(command);
             output.BulkString(key);
             int first = next;
             for (; next < count && output.Length < PieceBytes; next++)
                 write(next);
 
-            output.EndDeferred(place, '*', 2 + ((next - first) * words));
+            output.EndDeferred(headerOffset, '*', 2 + ((next - first) * words));
             yield return true;
         }
     }

@@ -6,7 +6,8 @@ namespace Redis.Server.Engine;
 /// EXEC, at which point that client has no WATCH in flight.
 /// </remarks>
 /// <param name="onChange">
-/// Called whenever a watched key changes. Given only for the <see cref="ReplicatedWatches"/>.
+/// Called whenever a watched key changes. Null for a client of this node; set only for the
+/// <see cref="ReplicatedWatches"/>, which every node tracks as replicated state.
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {
@@ -26,13 +27,18 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>Whether an applied log entry has modified a watched key.</summary>
     public bool IsDirty => _isDirty;
 
-    /// <summary>Whether a WATCH is unconfirmed, so that changes to its keys may have been missed.</summary>
+    /// <summary>
+    /// Whether the client has sent a WATCH that is not known to have succeeded, so that changes to its keys may have
+    /// been missed.
+    /// </summary>
     public bool HasUnconfirmedWatch => _unconfirmed > 0;
 
     /// <summary>Whether EXEC must reply with null, judging by the entries that this node has applied.</summary>
     public bool AbortsExec => _isDirty || HasUnconfirmedWatch;
 
-    /// <summary>The earliest expiry of a watched key or hash field, which counts as a modification.</summary>
+    /// <summary>
+    /// The earliest expiry time of a watched key or of one of its hash fields. Expiring counts as a modification.
+    /// </summary>
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
     /// <summary>Records that a watched key has changed.</summary>

@@ -9,7 +9,7 @@ internal sealed class WatchTable(int database)
 
     public bool IsEmpty => _watchers.Count == 0;
 
-    /// <summary>Keys that a client of this node watches.</summary>
+    /// <summary>The number of keys that at least one client of this node watches.</summary>
     public int Count { get; private set; }
 
     public void Add(ReadOnlySpan<byte> key, WatchSet watches)
@@ -52,7 +52,8 @@ internal sealed class WatchTable(int database)
     }
 
     /// <summary>
-    /// Marks the watches of an expired key dirty, except those that began after it had already expired.
+    /// Marks the watches of an expired key dirty, except where the key was already absent or expired at the time of
+    /// WATCH.
     /// </summary>
     public void OnExpired(ReadOnlySpan<byte> key)
     {

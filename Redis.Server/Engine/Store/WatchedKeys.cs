@@ -5,7 +5,10 @@ internal sealed class WatchedKeys(int database)
 {
     public int Database => database;
 
-    /// <summary>Whether each key existed at WATCH. Removing a key that did not exist is not a modification.</summary>
+    /// <summary>
+    /// Maps each key to whether it existed at the time of WATCH. If a key had already expired by then, its later
+    /// removal does not count as a modification.
+    /// </summary>
     public Dict<bool> Keys { get; } = new();
 
     /// <summary>Whether any of the keys existed at WATCH.</summary>

@@ -33,7 +33,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         set;
     }
 
-    /// <summary>The blocked client that is being served while another client's entry is applied.</summary>
+    /// <summary>
+    /// The blocked client whose command is being rerun because another client's write woke it; otherwise null. While
+    /// set, it takes the place of <see cref="Running"/>.
+    /// </summary>
     public ISubscriber? Served { get; set; }
 
     /// <summary>The number of clients with tracking enabled.</summary>
@@ -98,8 +101,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>
-    /// Another group has run a client's command. This node will not see the keys change, so what the command may have
-    /// read is invalidated right after its reply.
+    /// Called when another shard group has run a client's command. This node will not see that group's keys change, so
+    /// it invalidates the command's keys right after the reply, and the client does not keep them cached.
     /// </summary>
     public void OnRemoteCommand(TrackingSession session, Command command, CommandArgs args)
     {

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The client-side caching components attached to a <see cref="CommandContext"/>.</summary>
+/// <summary>Attaches the state of client-side caching (CLIENT TRACKING) to a <see cref="CommandContext"/>.</summary>
 internal static class TrackingParts
 {
     extension(CommandContext context)
@@ -8,9 +8,9 @@ internal static class TrackingParts
         /// <summary>This node's tracking table.</summary>
         public Invalidations Invalidations => context.Parts.Get(static own =>
         {
-            Invalidations made = new(own.Databases);
-            own.Flushed = () => made.FlushOwnChanges(beforeReply: true);
-            return made;
+            Invalidations invalidations = new(own.Databases);
+            own.Flushed = () => invalidations.FlushOwnChanges(beforeReply: true);
+            return invalidations;
         });
     }
 }

@@ -32,7 +32,7 @@ internal sealed class TrackingSession(ISubscriber client)
     /// <summary>Whether the REDIRECT target was gone when an invalidation was sent.</summary>
     public bool IsRedirectBroken { get; set; }
 
-    /// <summary>CLIENT CACHING was called for the next command.</summary>
+    /// <summary>Whether the client has sent CLIENT CACHING, which applies to its next command.</summary>
     public bool IsCachingGiven { get; set; }
 
     /// <summary>
@@ -43,7 +43,7 @@ internal sealed class TrackingSession(ISubscriber client)
     /// <summary>The key prefixes registered with BCAST.</summary>
     public SortedSet<byte[]> Prefixes { get; } = new(ByteOrder.Instance);
 
-    /// <summary>The approximate memory used by the prefixes. Readable from any thread.</summary>
+    /// <summary>The approximate memory used by the prefixes. May be read from any thread.</summary>
     public long PrefixBytes { get; set; }
 
     public bool Has(TrackingModes modes) => (Modes & modes) == modes;

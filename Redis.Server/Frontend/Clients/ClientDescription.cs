@@ -6,14 +6,17 @@ namespace Redis.Server.Frontend;
 /// <summary>A client's line in CLIENT LIST. https://redis.io/docs/latest/commands/client-list/</summary>
 internal static class ClientDescription
 {
-    // Redis reports a fixed reply buffer of this size (obl) and an overflow list (omem). Our one queue is split to
-    // match.
+    // Redis reports a fixed reply buffer of this size (obl) and an overflow list (omem). This server has a single
+    // output queue, and reports its first bytes as obl and the rest as omem.
     private const int ReplyBuffer = 16 * 1024;
 
     /// <summary>Describes a client, with the last command received from it.</summary>
     public static string Of(ClientConnection client) => Of(client, client.Session.LastCommand);
 
-    /// <summary>Describes a client, with the command being executed instead of any pipelined after it.</summary>
+    /// <summary>
+    /// Describes a client, with the command that is executing. The last command received may be a later one of the same
+    /// pipeline.
+    /// </summary>
     public static string OfRunningCommand(ClientConnection client) =>
         Of(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);
 

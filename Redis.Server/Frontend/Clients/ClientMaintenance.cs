@@ -5,8 +5,9 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Periodic maintenance of client connections. Ten times a second it enforces maxmemory-clients, retries subscriptions
-/// that wait for a leader, and takes INFO's samples. Once a second it closes connections that have exceeded the idle
-/// timeout or the soft output limit, and releases the buffers of quiet ones.
+/// that wait for a leader, updates the role reported to clients, and samples the rates that INFO reports. Once a second
+/// it closes connections that have exceeded the idle timeout or the soft output limit, and releases the spare buffers
+/// of inactive connections.
 /// </summary>
 internal sealed class ClientMaintenance(
     ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sample, ServerOptions options,

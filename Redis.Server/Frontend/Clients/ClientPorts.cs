@@ -5,9 +5,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Chooses the port of another node to which a client is redirected. A node knows only the port that its peers use
-/// between themselves. If it has both a plain and a TLS port, it assumes that they have the same distance between
-/// theirs.
+/// Chooses the port of another node to which a client is redirected. Of each peer, a node knows only the port that
+/// nodes use to connect to each other, which is either the plain or the TLS port. For a client that needs the other
+/// kind, this node assumes that the peer's plain and TLS ports are as far apart as its own.
 /// </summary>
 internal static class ClientPorts
 {
@@ -15,7 +15,7 @@ internal static class ClientPorts
     public static (string Host, int Port) EndpointOf(string address, ClientConnection client) =>
         EndpointOf(address, client.Services.Options, client.TlsState.IsEncrypted);
 
-    /// <summary>The same for a client that does or does not use TLS.</summary>
+    /// <summary>The endpoint at which a plain or TLS client reaches the node with the given peer address.</summary>
     public static (string Host, int Port) EndpointOf(string address, ServerOptions options, bool withTls)
     {
         (string host, int port) = HostPort.Parse(address);

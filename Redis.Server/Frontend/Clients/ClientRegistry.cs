@@ -14,6 +14,8 @@ internal sealed class ClientRegistry
     private long _outputLimitDisconnects;
     private long _queuedBytes;
     private readonly Lock _closing = new();
+
+    // The total traffic of the connections that have closed.
     private Traffic _closed;
 
     public int Count => _clients.Count;

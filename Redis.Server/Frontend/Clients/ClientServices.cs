@@ -20,13 +20,14 @@ internal sealed class ClientServices
     public required Databases Databases { get; init; }
 
     /// <summary>
-    /// The groups that share the slots; null while this group is alone and has all slots. Any thread.
+    /// The shard groups and their hash slots; null while this Raft group is the only one and owns all slots.
+    /// Thread-safe.
     /// </summary>
     public ITopology? Topology => Host.Router?.Topology;
 
     /// <summary>
-    /// The mode that HELLO and INFO report. A single group is standalone, because it accepts requests with keys of
-    /// several slots. StackExchange.Redis avoids nodes whose mode differs from that of the others.
+    /// The mode that HELLO and INFO report. A single group is standalone, because it accepts requests whose keys are in
+    /// different hash slots. StackExchange.Redis avoids nodes whose mode differs from that of the others.
     /// </summary>
     public string Mode => Topology is null ? "standalone" : "cluster";
 
@@ -44,18 +45,20 @@ internal sealed class ClientServices
 
     public required Channels Channels { get; init; }
 
-    /// <summary>Subscriptions that wait for the node to catch up.</summary>
+    /// <summary>Delays new subscriptions until this node has caught up with the log.</summary>
     public SubscriptionBarrier SubscriptionStarts =>
         field ??= new SubscriptionBarrier(Host.ApplyLoop, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
 
     public required Scripts Scripts { get; init; }
 
-    /// <summary>Null in a build that replicates only within the Raft group.</summary>
+    /// <summary>Replication to and from external Redis servers; null in a build without that feature.</summary>
     public IExternalReplication? ExternalReplication { get; set; }
 
     public ConnectionHooks Hooks { get; } = new();
 
-    /// <summary>The replicated state. Apply thread only, unless a member says otherwise.</summary>
+    /// <summary>
+    /// The replicated state. Apply thread only, except for members that are documented as thread-safe.
+    /// </summary>
     public required CommandContext Context { get; init; }
 
     public InfoRows InfoRows { get; } = new();
@@ -63,7 +66,8 @@ internal sealed class ClientServices
     public MetricRegistry Metrics { get; } = new();
 
     /// <summary>
-    /// Subcommands of RAFT.NODE, without arguments, with which a module's services on different nodes call each other.
+    /// The handlers of RAFT.NODE subcommands that modules register. A module sends such a subcommand, which takes no
+    /// arguments, to reach its counterpart on another node.
     /// </summary>
     public Dictionary<string, LocalHandler> NodeSubcommands { get; } = new(StringComparer.OrdinalIgnoreCase);
 
@@ -71,10 +75,10 @@ internal sealed class ClientServices
 
     public required ILogger Logger { get; init; }
 
-    /// <summary>Stops the process (SHUTDOWN). The argument skips the leadership transfer.</summary>
+    /// <summary>Stops the process (SHUTDOWN). If the argument is true, leadership is not transferred first.</summary>
     public required Action<bool> RequestShutdown { get; init; }
 
-    /// <summary>Compares the nodes' authentication settings.</summary>
+    /// <summary>Compares this node's authentication settings with those of its peers.</summary>
     public required AccessComparison Access { get; init; }
 
     public required ClusterMembership Membership { get; init; }
@@ -101,8 +105,8 @@ internal sealed class ClientServices
     public bool ReplicatesUsers => !Users.UsesFile && Host.Admission.State != NodeState.Uninitialized;
 
     /// <summary>
-    /// Whether the cluster has other nodes. True while a member is still reading its log and cannot know, so that it
-    /// does not lock them out.
+    /// Whether the cluster has other nodes. Also true while this node is still loading its log and does not yet know
+    /// the membership, so that it does not refuse connections from peers.
     /// </summary>
     public bool HasPeers =>
         Host.Mesh.Links.Count > 0 || (Host.Admission.State == NodeState.Loading && !Host.Consensus.IsStarted);
@@ -136,12 +140,14 @@ internal sealed class ClientServices
     public bool IsOutOfMemory => Host.IsOutOfMemory;
 
     /// <summary>
-    /// Whether MULTI must refuse to queue a command for lack of memory. One that can add data is refused if the data
-    /// and all queued commands together exceed maxmemory; any other only if the queued commands alone do.
+    /// Whether MULTI must refuse to queue a command for lack of memory. A command that can add data is refused if the
+    /// data and the queued commands of all clients together exceed maxmemory. Any other command is refused only if the
+    /// queued commands alone exceed it.
     /// </summary>
     /// <param name="command">The command.</param>
     /// <param name="mayHaveRun">
-    /// Whether the transaction is an idempotent retry, whose growth is checked when it is applied.
+    /// Whether the transaction may be a retry of one that has already run. A retry may add no data, so that check is
+    /// left until its log entry is applied.
     /// </param>
     public bool ExceedsQueueMemory(Command command, bool mayHaveRun) => Options.Data.MaxMemory is > 0 and long limit
         && (command.Has(CommandFlags.DenyOom) && !mayHaveRun

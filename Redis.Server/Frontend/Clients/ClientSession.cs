@@ -31,14 +31,15 @@ internal sealed class ClientSession
 
     public string LastCommand { get; set; } = "NULL";
 
-    /// <summary>The credentials with which it authenticated.</summary>
+    /// <summary>The credentials with which the client authenticated.</summary>
     public required ClientLogin Login { get; set; }
 
     /// <summary>The user whose permissions apply.</summary>
     public AclUser User => Login.User;
 
     /// <summary>
-    /// Set if it authenticated with this node's raft.cluster-user and password, which also allows peer commands.
+    /// Non-null if the client authenticated as a cluster node, with this node's raft.cluster-user and password. Such a
+    /// client may also send peer commands.
     /// </summary>
     public AclUser? Node { get; set; }
 
@@ -46,22 +47,24 @@ internal sealed class ClientSession
     public bool IsAuthenticated { get; set; }
 
     /// <summary>
-    /// When it was admitted without a password, by the leader's clock (<see cref="ReplicatedUsers.LocksOut"/>);
-    /// otherwise 0.
+    /// The time, by the leader's clock, at which the client was admitted without a password; 0 if it was not. If the
+    /// cluster already required a password by then and this node had not yet applied that change, the client is
+    /// rejected later (<see cref="ReplicatedUsers.LocksOut"/>).
     /// </summary>
     public long AdmittedAt { get; set; }
 
     /// <summary>
-    /// Maps the hashed password rules of its last ACL SETUSER back to what it typed, for error replies.
+    /// The password rules of the client's last ACL SETUSER, mapped from their hashed form, which goes into the log, to
+    /// the text that the client sent. An error reply uses this to quote the original rule.
     /// </summary>
     public Dictionary<string, string> HiddenRules { get; set; } = [];
 
     public bool IsExemptFromEviction { get; set; }
 
-    /// <summary>The role last reported to it; null if it never asked. Apply thread only.</summary>
+    /// <summary>The role last reported to the client; null if the client never asked. Apply thread only.</summary>
     public (RoleQuery Query, bool IsMaster)? ReportedRole { get; set; }
 
-    /// <summary>Whether it has learned the nodes' roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
+    /// <summary>Whether the client has learned the nodes' roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
     public bool KnowsTopology { get; set; }
 
     /// <summary>Whether the client is StackExchange.Redis, by its library name or by its handshake.</summary>
@@ -74,12 +77,12 @@ internal sealed class ClientSession
     /// <summary>What modules keep for this connection. Apply thread only.</summary>
     public AttachedParts<ClientSession> Parts => field ??= new AttachedParts<ClientSession>(this);
 
-    /// <summary>Whether it connected over the Unix socket.</summary>
+    /// <summary>Whether the client connected over the Unix socket.</summary>
     public bool IsOnUnixSocket { get; init; }
 
     /// <summary>
-    /// Recognizes StackExchange.Redis where it sends no library name, or a custom one: it names its connection, and
-    /// then sends INFO replication and INFO server.
+    /// Called for each INFO, to recognize StackExchange.Redis even if it sends no library name or a custom one. That
+    /// library sets a connection name, and then sends INFO replication and INFO server.
     /// </summary>
     public void OnInfo(HashSet<string> sections)
     {

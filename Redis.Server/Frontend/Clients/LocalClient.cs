@@ -4,7 +4,7 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push
-/// messages. Apply thread only, unless a member says otherwise.
+/// messages. Apply thread only, except for members that are documented as thread-safe.
 /// </summary>
 internal sealed class LocalClient(ClientServices services, ClientConnection connection) : IRequester, ISubscriber
 {
@@ -29,19 +29,21 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public Subscriptions Subscriptions { get; } = new();
 
-    /// <summary>The channels that it can subscribe to.</summary>
+    /// <summary>The channels that the client can subscribe to.</summary>
     public Channels Channels => connection.Session.ModulePort?.Channels ?? services.Channels;
 
-    /// <summary>Whether it has sent MONITOR.</summary>
+    /// <summary>Whether the client has sent MONITOR.</summary>
     public bool IsMonitor { get; set; }
 
-    /// <summary>Whether it is a subscriber or a monitor, and so receives unsolicited messages. Any thread.</summary>
+    /// <summary>
+    /// Whether the client is a subscriber or a monitor, and so receives unsolicited messages. Thread-safe.
+    /// </summary>
     public bool ReceivesPushes => Subscriptions.Total > 0 || IsMonitor;
 
     /// <summary>The length of the request being executed, or 0.</summary>
     public int RequestBytes { get; private set; }
 
-    /// <summary>The total length of that request's arguments.</summary>
+    /// <summary>The total length of the arguments of the request being executed.</summary>
     public int ArgumentBytes { get; private set; }
 
     private RequestStream Requests => connection.Requests;
@@ -62,8 +64,8 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         bool isAnswered = Run(request.Command!, args, reply);
         RequestBytes = 0;
         ArgumentBytes = 0;
-        if (reply.ErrorCount == 0 && reply.Head is [(byte)'-', .. ReadOnlySpan<byte> ready])
-            services.Meter.Statistics.CountError(ready);
+        if (reply.ErrorCount == 0 && reply.Head is [(byte)'-', .. ReadOnlySpan<byte> error])
+            services.Meter.Statistics.CountError(error);
 
         bool hasFailed = reply.ErrorCount > 0 || reply.Head is [(byte)'-', ..];
         services.Meter.Ran(request.Command!, args, started, hasFailed, Requests);
@@ -103,8 +105,9 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     }
 
     /// <summary>
-    /// Handles the loss of the leader that had this client's request. The connection closes after the replies so far,
-    /// as if a single Redis had crashed. A subscriber stays connected and gets an error.
+    /// Called when this client's request was sent to a leader that can no longer be reached. The connection is closed
+    /// once the earlier replies are sent, so the client sees the same as when a standalone Redis crashes. A subscriber
+    /// stays connected and gets an error instead.
     /// </summary>
     public void OnGroupUnreachable()
     {
@@ -143,7 +146,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     }
 
     /// <inheritdoc cref="ISubscriber.CloseAfterPending"/>
-    /// <remarks>Any thread.</remarks>
+    /// <remarks>Thread-safe.</remarks>
     public void CloseAfterPending() => connection.Output.ShutdownWhenSent();
 
     /// <summary>
@@ -155,7 +158,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         CloseIfIdle();
     }
 
-    /// <summary>Ends its subscriptions, monitoring and tracking.</summary>
+    /// <summary>Ends the client's subscriptions, monitoring and tracking.</summary>
     public void EndPushes()
     {
         Channels.UnsubscribeAll(this);
@@ -177,7 +180,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public bool MayReceive(long bytes) => connection.Output.QueuedBytes + bytes <= OutputLimit.EffectiveHardLimit;
 
     /// <summary>Closes the connection if its unsent output exceeds client-output-buffer-limit.</summary>
-    /// <remarks>Any thread.</remarks>
+    /// <remarks>Thread-safe.</remarks>
     public void KillIfTooSlow()
     {
         if (_slowness.Exceeds(OutputLimit, connection.Output.QueuedBytes) && !connection.Output.IsClosed)

@@ -8,7 +8,10 @@ internal static class BitCombination
     // The index of the first source key, after the destination.
     private const int FirstSource = 3;
 
-    /// <summary>Parses an operation's name. Returns false if it is unknown at this group version.</summary>
+    /// <summary>
+    /// Parses an operation's name. Returns false if it is unknown, or newer than <paramref name="groupVersion"/>, the
+    /// feature level that all nodes of the Raft group support.
+    /// </summary>
     public static bool TryParse(ReadOnlySpan<byte> name, int groupVersion, out BitOperation operation)
     {
         (operation, int since) =

@@ -24,8 +24,8 @@ internal readonly record struct BitField(bool IsSigned, int Width)
 
     /// <summary>
     /// Adds with the given overflow behaviour, and returns false on overflow with FAIL. <paramref name="value"/> itself
-    /// may be out of range, because BITFIELD SET adds 0. Overflow is detected with Redis's arithmetic, which wraps
-    /// around near the minimum value.
+    /// may be out of range, because BITFIELD SET calls this with the new value and an increment of 0. Overflow is
+    /// detected with Redis's arithmetic, which wraps around near the minimum value.
     /// </summary>
     public bool TryAdd(long value, long increment, BitFieldOverflow overflow, out long result)
     {

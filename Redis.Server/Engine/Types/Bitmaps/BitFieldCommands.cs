@@ -51,14 +51,14 @@ internal static class BitFieldCommands
     {
         count = 0;
         lastWritten = -1;
-        BitFieldOperationReader steps = new(context, args);
-        for (; steps.TryNext(out BitFieldOperation step); count++)
+        BitFieldOperationReader reader = new(context, args);
+        for (; reader.TryNext(out BitFieldOperation operation); count++)
         {
-            if (step.Action != BitFieldAction.Get)
-                lastWritten = Math.Max(lastWritten, step.LastBit);
+            if (operation.Action != BitFieldAction.Get)
+                lastWritten = Math.Max(lastWritten, operation.LastBit);
         }
 
-        return !steps.HasFailed;
+        return !reader.HasFailed;
     }
 
     private static void Read(CommandContext context, CommandArgs args, int count)
@@ -68,9 +68,9 @@ internal static class BitFieldCommands
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> bytes = value.IsNone ? default : value.AsSpan(scratch);
         context.Reply.ArrayHeader(count);
-        BitFieldOperationReader steps = new(context, args);
-        while (steps.TryNext(out BitFieldOperation step))
-            context.Reply.Integer(step.Field.Get(bytes, step.Bit));
+        BitFieldOperationReader reader = new(context, args);
+        while (reader.TryNext(out BitFieldOperation operation))
+            context.Reply.Integer(operation.Field.Get(bytes, operation.Bit));
     }
 
     private static void Write(CommandContext context, CommandArgs args, int count, long lastWritten)
@@ -81,8 +81,8 @@ internal static class BitFieldCommands
         value = BitmapCommands.GrowToBit(context, args[1], value, entry, lastWritten);
         Span<byte> bytes = value.Buffer[..value.Length];
         context.Reply.ArrayHeader(count);
-        BitFieldOperationReader steps = new(context, args);
-        while (steps.TryNext(out BitFieldOperation step))
+        BitFieldOperationReader reader = new(context, args);
+        while (reader.TryNext(out BitFieldOperation step))
         {
             long old = step.Field.Get(bytes, step.Bit);
             if (step.Action == BitFieldAction.Get)

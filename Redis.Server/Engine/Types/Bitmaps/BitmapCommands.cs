@@ -53,6 +53,7 @@ internal static class BitmapCommands
 
     public static void BitCount(CommandContext context, CommandArgs args)
     {
+        // Redis 7.0 replies for a missing key before it validates the other arguments.
         if (context.Reply.UsesRedis70Format
             && !(context.TryReadString(args[1], out RedisValue first) && !TryReplyIfAbsent(context, first, 0)))
         {
@@ -171,10 +172,10 @@ internal static class BitmapCommands
     /// </summary>
     public static bool TryOffset(CommandContext context, ReadOnlySpan<byte> argument, out long bit, int width = 0)
     {
-        bool isCounted = width > 0 && argument.Length > 0 && argument[0] == '#';
-        if (Numbers.TryParseInteger(isCounted ? argument[1..] : argument, out bit))
+        bool isFieldIndex = width > 0 && argument.Length > 0 && argument[0] == '#';
+        if (Numbers.TryParseInteger(isFieldIndex ? argument[1..] : argument, out bit))
         {
-            long factor = isCounted ? width : 1;
+            long factor = isFieldIndex ? width : 1;
             if (bit >= 0 && bit <= long.MaxValue / factor && (bit * factor) >> 3 < context.Options.ProtoMaxBulkLen)
             {
                 bit *= factor;

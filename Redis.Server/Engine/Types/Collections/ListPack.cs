@@ -109,8 +109,8 @@ internal struct ListPack
             position = next;
             count++;
         }
-        int stated = BinaryPrimitives.ReadUInt16LittleEndian(bytes[4..]);
-        if (bytes[end] != ListPackCodec.End || (stated != CountUnknown && stated != count))
+        int headerCount = BinaryPrimitives.ReadUInt16LittleEndian(bytes[4..]);
+        if (bytes[end] != ListPackCodec.End || (headerCount != CountUnknown && headerCount != count))
             return false;
         pack = new ListPack(array);
         return true;
@@ -216,10 +216,10 @@ internal struct ListPack
         int removed = 0;
         for (; removed < count && Storage[end] != ListPackCodec.End; removed++)
             end += EntrySize(end);
-        int stated = HeaderCount;
+        int headerCount = HeaderCount;
         Resize(position, end - position, 0);
-        if (stated != CountUnknown)
-            SetHeaderCount(stated - removed);
+        if (headerCount != CountUnknown)
+            SetHeaderCount(headerCount - removed);
         return Storage[position] == ListPackCodec.End ? None : position;
     }
 
@@ -342,9 +342,9 @@ internal struct ListPack
         if (added != removed)
             Resize(position, removed, added);
         ListPackCodec.Write(Storage[position..], element, size);
-        int stated = HeaderCount;
-        if (!isReplacement && stated != CountUnknown)
-            SetHeaderCount(stated + 1);
+        int headerCount = HeaderCount;
+        if (!isReplacement && headerCount != CountUnknown)
+            SetHeaderCount(headerCount + 1);
     }
 
     /// <summary>
@@ -371,6 +371,7 @@ internal struct ListPack
     /// </summary>
     private static int CapacityFor(int size) => (int)Math.Min(((long)size + size / 8 + 7) & ~7L, Array.MaxLength);
 
+    // For an entry within the last 4 bytes: whether the bytes that state its size lie inside the listpack.
     private static bool FitsShort(ReadOnlySpan<byte> rest)
     {
         byte encoding = rest[0];

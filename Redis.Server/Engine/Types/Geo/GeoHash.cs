@@ -91,8 +91,8 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     }
 
     /// <summary>
-    /// Increments or decrements a number that occupies every second bit. The bits in between propagate the carry or
-    /// borrow.
+    /// Increments or decrements a number that occupies every second bit. The bits in between only pass on a carry or
+    /// borrow, and are cleared afterwards.
     /// </summary>
     private static ulong Advance(ulong value, int direction, ulong between, ulong own) => direction switch
     {

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine;
 
-/// <summary>GEOSEARCH, GEOSEARCHSTORE and the GEORADIUS commands they replace.</summary>
+/// <summary>GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS commands.</summary>
 internal static class GeoSearchCommands
 {
     private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;
@@ -42,8 +42,8 @@ internal static class GeoSearchCommands
         => Run(context, args, GeoQueryKind.RadiusByMemberReadOnly);
 
     /// <summary>
-    /// Extracts the source key and the keys of the last STORE and the last STOREDIST. Only the later of those two is
-    /// written.
+    /// Extracts the source key and the keys of the last STORE and the last STOREDIST. If both options are given, the
+    /// command writes only to the key that comes later.
     /// </summary>
     private static bool ParseKeys(CommandArgs args, int firstOption, List<KeyPosition> keys)
     {
@@ -109,20 +109,22 @@ internal static class GeoSearchCommands
             new ScoreRange(cell.FirstScore, IsMinExcluded: false, cell.EndScore, IsMaxExcluded: true));
         if (ranks.Count == 0)
             return;
-        SortedSetCursor at = source.Seek(ranks.First);
+        SortedSetCursor cursor = source.Seek(ranks.First);
         for (int left = ranks.Count; left > 0 && matches.Count < limit; left--)
         {
-            double score = at.Score;
+            double score = cursor.Score;
             GeoPoint point = GeoHash.PointOf(score);
             if (shape.Contains(point, out double distance))
-                matches.Add(new GeoMatch(at.Member.ToArray(), score, point, distance));
+                matches.Add(new GeoMatch(cursor.Member.ToArray(), score, point, distance));
             if (left > 1)
-                at.MoveNext();
+                cursor.MoveNext();
         }
     }
 
     /// <summary>
-    /// Sorts by distance. Ties keep the order found, or get Redis's order if only some results are wanted.
+    /// Sorts by distance. Equal distances keep the order in which they were found. If COUNT cuts the result short,
+    /// Redis uses an unstable partial sort; that sort is reproduced here, once all nodes of the Raft group support it,
+    /// so that the same members are selected.
     /// </summary>
     private static void Sort(List<GeoMatch> matches, int order, int wanted, int groupVersion)
     {

@@ -26,7 +26,9 @@ internal readonly record struct GeoShape
 
     public GeoPoint Centre { get; }
 
-    /// <summary>The trigonometric functions to use; by default those of the newest group version.</summary>
+    /// <summary>
+    /// The trigonometric functions to use; by default the portable ones, which give the same results on every platform.
+    /// </summary>
     public GeoTrigonometry Trigonometry { get; init; }
 
     private GeoPolygon? Polygon { get; init; }

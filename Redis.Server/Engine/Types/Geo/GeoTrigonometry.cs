@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The trigonometric functions for distances. Earlier releases use the C library's, so this release does too until the
-/// group is upgraded; otherwise replicas could compute different results.
+/// The trigonometric functions for distances. Earlier releases of this server call the C library, whose results can
+/// differ from those of <see cref="PortableTrigonometry"/>. All replicas must compute the same distances, so the C
+/// library is used until every node of the Raft group supports the portable functions.
 /// </summary>
 internal readonly struct GeoTrigonometry(int groupVersion)
 {

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// "FIELDS count field …" of HEXPIRE, HGETEX, HSETEX and their relatives. Redis 8.8 also takes options after the block,
-/// and sends them to its replicas that way. The handlers expect the block last.
+/// The argument block "FIELDS count field …" of HEXPIRE, HGETEX, HSETEX and their relatives. Redis 8.8 also takes
+/// options after the block, and sends them to its replicas that way. This server's handlers expect the block last, so
+/// such arguments are reordered first.
 /// </summary>
 internal static class FieldBlock
 {

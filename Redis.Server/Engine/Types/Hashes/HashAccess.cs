@@ -1,12 +1,13 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Looks up hashes, taking field expiry into account. A hash whose fields have all expired is absent. A write first
-/// removes a bounded number of expired fields plus those that it names; active expiry removes the rest.
+/// Looks up hashes, taking field expiry into account. A hash whose fields have all expired is absent. A write command
+/// first removes a bounded number of expired fields, and also any expired field among its arguments. Active expiry
+/// removes the rest.
 /// </summary>
 internal static class HashAccess
 {
-    /// <summary>The most expired fields that a write removes besides those that it names.</summary>
+    /// <summary>The most expired fields that a write removes in addition to the fields among its arguments.</summary>
     public const int ExpiriesPerWrite = 256;
 
     /// <summary>
@@ -28,11 +29,13 @@ internal static class HashAccess
         ReadOnlySpan<byte> key = args[1];
         if (!context.TryWrite(key, out hash))
             return false;
+        // Older nodes remove all expired fields at once. Replicas must agree, so do the same until all are upgraded.
         int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
         if (hash?.Expiry == null || hash.RemoveExpired(context.Horizon, budget, context.Keyspace, key) == 0)
             return true;
 
-        // Handlers assume that no field they name has expired. Matching other arguments as well is harmless.
+        // Handlers assume that none of the command's fields is expired but still stored. Every argument is tried as a
+        // field name: if a value happens to match an expired field, removing that field is harmless.
         for (int index = 2; index < args.Count && hash.EarliestExpiry < context.Horizon; index++)
         {
             if (hash.IsExpired(args[index], context.Horizon))

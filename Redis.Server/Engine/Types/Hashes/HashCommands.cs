@@ -90,10 +90,10 @@ internal static class HashCommands
         context.Reply.MapHeader(hash?.CountAt(context.Horizon) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
+        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
         {
-            context.Reply.BulkString(at.Field);
-            context.Reply.BulkString(at.Value);
+            context.Reply.BulkString(cursor.Field);
+            context.Reply.BulkString(cursor.Value);
         }
     }
 
@@ -104,8 +104,8 @@ internal static class HashCommands
         context.Reply.ArrayHeader(hash?.CountAt(context.Horizon) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
-            context.Reply.BulkString(at.Field);
+        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+            context.Reply.BulkString(cursor.Field);
     }
 
     private static void HVals(CommandContext context, CommandArgs args)
@@ -115,8 +115,8 @@ internal static class HashCommands
         context.Reply.ArrayHeader(hash?.CountAt(context.Horizon) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
-            context.Reply.BulkString(at.Value);
+        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+            context.Reply.BulkString(cursor.Value);
     }
 
     private static void HDel(CommandContext context, CommandArgs args)

@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// HEXPIRE, HTTL and the other commands of Redis 7.4 about the expiry of single fields, by cluster time.
+/// HEXPIRE, HTTL and the other commands of Redis 7.4 for the expiry of individual hash fields. Fields expire by cluster
+/// time, which log entries carry, so that all replicas agree.
 /// </summary>
 internal static class HashExpiryCommands
 {

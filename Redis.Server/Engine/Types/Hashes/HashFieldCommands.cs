@@ -102,7 +102,7 @@ internal static class HashFieldCommands
         context.Reply.Integer(1);
     }
 
-    /// <summary>Sets a field's expiry, or deletes the field if that time has passed.</summary>
+    /// <summary>Sets a field's expiry, or deletes the field if that time has passed. Always returns true.</summary>
     private static bool Expire(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time)
     {
         if (time > context.Horizon)
@@ -194,7 +194,10 @@ internal static class HashFieldCommands
         return Fail(context, Errors.Syntax);
     }
 
-    /// <summary>Whether there are as many fields with values as argument <paramref name="count"/> says.</summary>
+    /// <summary>
+    /// Checks that the numfields argument matches the number of field-value pairs after it. Returns false after
+    /// replying with an error.
+    /// </summary>
     private static bool HasPairs(CommandContext context, CommandArgs args, int count)
     {
         if (count + 2 >= args.Count)

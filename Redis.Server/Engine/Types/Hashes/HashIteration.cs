@@ -7,13 +7,13 @@ internal static class HashIteration
     {
         if (args.Count == 2)
         {
-            if (!HashAccess.TryRead(context, args[1], out HashValue? whole))
+            if (!HashAccess.TryRead(context, args[1], out HashValue? found))
                 return;
             int firstLive = 0;
-            if (whole == null)
+            if (found == null)
                 context.Reply.Null();
             else
-                context.Reply.BulkString(RandomField(context, whole, context.Random, ref firstLive).Name);
+                context.Reply.BulkString(RandomField(context, found, context.Random, ref firstLive).Name);
             return;
         }
         if (!TryCount(context, args, "withvalues"u8, out long count, out bool hasValues)
@@ -93,12 +93,12 @@ internal static class HashIteration
         ReplyHeader(context.Reply, Math.Min(count, size), hasValues);
         if (count >= size)
         {
-            for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
-                ReplyField(context.Reply, new HashField(at.Field, at.Value), hasValues);
+            for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+                ReplyField(context.Reply, new HashField(cursor.Field, cursor.Value), hasValues);
             return;
         }
-        // Older members iterate over any hash with field expiry instead of sampling by index, which picks different
-        // fields. Do the same until the group is upgraded.
+        // For a hash with expiring fields, nodes of older releases iterate instead of sampling by index, and so pick
+        // different fields. Replicas must agree, so do the same until all nodes of the Raft group are upgraded.
         bool drawsByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
         if (drawsByIndex && size < hash.Count && size - count >= hash.Count / 8)
@@ -140,7 +140,10 @@ internal static class HashIteration
     /// <param name="context">The command's context.</param>
     /// <param name="hash">A hash with at least one unexpired field.</param>
     /// <param name="random">The random number generator.</param>
-    /// <param name="firstLive">No field before this index is live; kept from draw to draw.</param>
+    /// <param name="firstLive">
+    /// All fields before this index have expired. The caller keeps it between calls, so that the fallback scan does not
+    /// start over.
+    /// </param>
     private static HashField RandomField(
         CommandContext context, HashValue hash, DeterministicRandom random, ref int firstLive)
     {
@@ -162,20 +165,20 @@ internal static class HashIteration
     private static void ScanPacked(CommandContext context, HashValue hash, ScanOptions options)
     {
         CollectionScan.ReplyCursor(context, 0);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        for (HashCursor at = hash.EnumerateFields(context.Horizon); at.MoveNext();)
+        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
         {
-            ReadOnlySpan<byte> name = at.Field.AsText(scratch);
+            ReadOnlySpan<byte> name = cursor.Field.AsText(scratch);
             if (!options.Matches(name))
                 continue;
             context.Reply.BulkString(name);
             if (!options.OmitsValues)
-                context.Reply.BulkString(at.Value);
+                context.Reply.BulkString(cursor.Value);
             count += options.OmitsValues ? 1 : 2;
         }
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 
     private static void ScanTable(CommandContext context, HashValue hash, ScanOptions options)
@@ -183,7 +186,7 @@ internal static class HashIteration
         List<int> found = CollectionScan.Collect(
             options, context.Reply.UsesRedis70Format ? hash.ScanBuckets : hash.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         foreach (int index in found)
         {
@@ -195,7 +198,7 @@ internal static class HashIteration
                 context.Reply.BulkString(pair.Value);
             count += options.OmitsValues ? 1 : 2;
         }
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 
     private static void ReplyHeader(RespWriter reply, long count, bool hasValues) =>

@@ -41,6 +41,7 @@ internal sealed class HashRdbReader(DataOptions options)
     private HashValue ReadHash(RdbInput input, RdbOrigin origin)
     {
         int count = input.ReadCount();
+        // This server's snapshots use this RDB type only for hash tables, so force that encoding.
         HashValue hash = CreateHash(origin == RdbOrigin.Snapshot ? OversizedLength : count);
         for (int left = count; left > 0; left--)
             ReadField(input, hash);
@@ -54,9 +55,11 @@ internal sealed class HashRdbReader(DataOptions options)
         ListPack pack = input.LoadPack(bytes);
         if (pack.Count % 2 != 0)
             throw input.CorruptionError("A hash has a field without value");
-        bool isKept = origin == RdbOrigin.Snapshot
+        // Keep the listpack as it is if it comes from this server's snapshot, or from a Redis file and is small enough.
+        // A client's RESTORE payload is always rebuilt, which checks it for duplicates.
+        bool keepsListPack = origin == RdbOrigin.Snapshot
             || (origin == RdbOrigin.Redis && pack.Count / 2 <= options.HashMaxListpackEntries);
-        return isKept ? HashValue.FromPack(pack) : UnpackHash(input, bytes, _listPack, expires: false);
+        return keepsListPack ? HashValue.FromPack(pack) : UnpackHash(input, bytes, _listPack, expires: false);
     }
 
     private HashValue ReadPackedHash(RdbInput input, PackedReader reader, bool expires)
@@ -99,10 +102,11 @@ internal sealed class HashRdbReader(DataOptions options)
         HashValue hash = CreateHash(count);
         for (int left = count; left > 0; left--)
         {
-            ulong later = input.ReadLength();
+            // 0 means no expiry; otherwise this is the field's expiry minus the earliest one, plus 1.
+            ulong expiryOffset = input.ReadLength();
             byte[] field = ReadField(input, hash);
-            if (later > 0)
-                hash.SetExpiry(field, unchecked(earliest + (long)later - 1));
+            if (expiryOffset > 0)
+                hash.SetExpiry(field, unchecked(earliest + (long)expiryOffset - 1));
         }
 
         return hash;

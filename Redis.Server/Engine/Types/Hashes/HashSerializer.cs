@@ -45,14 +45,15 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
     protected override void Digest(HashValue value, RedisDigest digest)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        // 4 is Redis's type number for a hash (OBJ_HASH).
         digest.Append(4);
-        for (HashCursor at = value.EnumerateFields(long.MinValue); at.MoveNext();)
+        for (HashCursor cursor = value.EnumerateFields(long.MinValue); cursor.MoveNext();)
         {
             RedisDigest pair = new();
-            ReadOnlySpan<byte> field = at.Field.AsText(scratch);
+            ReadOnlySpan<byte> field = cursor.Field.AsText(scratch);
             pair.Append(field);
             bool expires = value.Expiry?.TimeOf(field) >= 0;
-            pair.Append(at.Value.AsText(scratch));
+            pair.Append(cursor.Value.AsText(scratch));
             if (expires)
                 pair.Add("!!hexpire!!"u8);
 

@@ -105,8 +105,9 @@ internal sealed class HashValue : RedisObject
     }
 
     /// <summary>
-    /// Prepares for a command's pairs: converts to a hash table if the longest exceeds the limit, as Redis does, or
-    /// else reserves <paramref name="size"/> bytes in an empty listpack.
+    /// Prepares to insert the field-value pairs of one command. Converts to a hash table if the longest field or value
+    /// exceeds hash-max-listpack-value, as Redis does. Otherwise, if the listpack is empty, reserves
+    /// <paramref name="size"/> bytes in it.
     /// </summary>
     public void PrepareForInsert(int longest, int size, DataOptions options)
     {
@@ -185,7 +186,7 @@ internal sealed class HashValue : RedisObject
     /// <summary>One step of HSCAN over the table of a large hash.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _table!.Scan(cursor, found);
 
-    /// <summary>One step of HSCAN with the cursors of release 0.1.0.</summary>
+    /// <summary>One step of HSCAN with the cursor values that release 0.1.0 of this server uses.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found) => _table!.ScanBuckets(cursor, found);
 
     /// <summary>Whether the field has expired at <paramref name="now"/>.</summary>
@@ -212,8 +213,8 @@ internal sealed class HashValue : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        for (HashCursor at = EnumerateFields(long.MinValue); at.MoveNext();)
-            AddField(ref digest, new HashField(at.Field, at.Value));
+        for (HashCursor cursor = EnumerateFields(long.MinValue); cursor.MoveNext();)
+            AddField(ref digest, new HashField(cursor.Field, cursor.Value));
     }
 
     public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
@@ -256,8 +257,8 @@ internal sealed class HashValue : RedisObject
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
         _table = new Dict<byte[]>();
-        for (HashCursor at = new(_pack, null, 0); at.MoveNext();)
-            SetInTable(at.Field.AsText(field), at.Value.AsText(value));
+        for (HashCursor cursor = new(_pack, null, 0); cursor.MoveNext();)
+            SetInTable(cursor.Field.AsText(field), cursor.Value.AsText(value));
         _pack = default;
     }
 }

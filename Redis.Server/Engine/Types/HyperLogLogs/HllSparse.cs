@@ -1,12 +1,12 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Sparse registers of a HyperLogLog as runs: 00llllll is l+1 zeros, 01llllll llllllll is l+1 zeros, 1vvvvvll is l+1
-/// registers of value v+1.
+/// Sparse registers of a HyperLogLog as run-length opcodes. In bits: 00xxxxxx is a run of x+1 zero registers, 01xxxxxx
+/// xxxxxxxx is a longer run of x+1 zero registers, and 1vvvvvxx is a run of x+1 registers of value v+1.
 /// </summary>
 internal static class HllSparse
 {
-    /// <summary>The highest register that a run can hold.</summary>
+    /// <summary>The highest register value that a run can hold.</summary>
     public const int MaxValue = 32;
 
     /// <summary>Bytes that one change can add: a long run of zeros split around a value.</summary>
@@ -49,8 +49,8 @@ internal static class HllSparse
     }
 
     /// <summary>
-    /// Raises a register in the runs <paramref name="bytes"/>[<paramref name="start"/>..<paramref name="end"/>], which
-    /// has room for <see cref="MaxGrowth"/> more bytes.
+    /// Raises a register in the runs <paramref name="bytes"/>[<paramref name="start"/>..<paramref name="end"/>], whose
+    /// array must have space for <see cref="MaxGrowth"/> more bytes.
     /// </summary>
     public static HllChange Raise(byte[] bytes, int start, ref int end, int index, byte value, int maxLength)
     {
@@ -120,7 +120,7 @@ internal static class HllSparse
         return 1;
     }
 
-    /// <summary>Joins neighbouring runs of the same value where they fit one.</summary>
+    /// <summary>Joins neighbouring runs of the same value if the combined length fits in one opcode.</summary>
     private static void Merge(byte[] bytes, int position, ref int end)
     {
         for (int i = 0; i < MergeWindow && position < end; i++)

@@ -5,8 +5,9 @@ namespace Redis.Server.Engine;
 
 /// <summary>Counting distinct elements: https://redis.io/docs/latest/commands/?group=hyperloglog</summary>
 /// <remarks>
-/// As in Redis, PFCOUNT of one key caches the estimate in the value. A read must not change replicated state, so the
-/// leader proposes a log entry when the cache is stale. A follower caches nothing.
+/// As in Redis, PFCOUNT of one key caches the estimate in the value. A read must not change replicated state, so if the
+/// cached estimate is stale, the leader proposes the PFCOUNT as a log entry, and every replica stores the estimate when
+/// it applies that entry. A follower that serves a PFCOUNT only computes the estimate.
 /// </remarks>
 internal static class HyperLogLogCommands
 {
@@ -39,20 +40,20 @@ internal static class HyperLogLogCommands
             isNew ? HyperLogLog.Create() : context.Keyspace.BufferForWrite(value, 0, value.Length)[..value.Length],
             context.Options.HllSparseMaxBytes);
         bool isRaised = isNew;
-        bool isDamaged = false;
-        for (int i = 2; i < args.Count && !isDamaged; i++)
+        bool isCorrupt = false;
+        for (int i = 2; i < args.Count && !isCorrupt; i++)
         {
             (int register, byte count) = HllHash.Locate(args[i]);
             HllChange change = editor.Raise(register, count);
             isRaised |= change == HllChange.Raised;
-            isDamaged = change == HllChange.Corrupt;
+            isCorrupt = change == HllChange.Corrupt;
         }
 
-        if (isRaised && !isDamaged)
+        if (isRaised && !isCorrupt)
             HyperLogLog.Invalidate(editor.Value);
         if (isRaised)
             Store(context, args[1], entry, editor);
-        if (isDamaged)
+        if (isCorrupt)
         {
             context.Reply.Error(Corrupted);
             return;
@@ -148,32 +149,32 @@ internal static class HyperLogLogCommands
             return;
         }
 
-        ReadOnlySpan<byte> what = args[1];
+        ReadOnlySpan<byte> subcommand = args[1];
         Span<byte> bytes = value.Buffer[..value.Length];
-        if (Ascii.EqualsIgnoreCase(what, "getreg"u8))
+        if (Ascii.EqualsIgnoreCase(subcommand, "getreg"u8))
         {
             if (TryStoreDense(context, args[2], entry, ref bytes, out _))
                 ReplyRegisters(context.Reply, bytes[HyperLogLog.HeaderLength..]);
         }
-        else if (Ascii.EqualsIgnoreCase(what, "decode"u8))
+        else if (Ascii.EqualsIgnoreCase(subcommand, "decode"u8))
         {
             if (HyperLogLog.IsSparse(bytes))
                 context.Reply.BulkString(Describe(bytes[HyperLogLog.HeaderLength..]));
             else
                 context.Reply.Error("ERR HLL encoding is not sparse"u8);
         }
-        else if (Ascii.EqualsIgnoreCase(what, "encoding"u8))
+        else if (Ascii.EqualsIgnoreCase(subcommand, "encoding"u8))
         {
             context.Reply.SimpleString(HyperLogLog.IsSparse(bytes) ? "sparse"u8 : "dense"u8);
         }
-        else if (Ascii.EqualsIgnoreCase(what, "todense"u8))
+        else if (Ascii.EqualsIgnoreCase(subcommand, "todense"u8))
         {
             if (TryStoreDense(context, args[2], entry, ref bytes, out bool isConverted))
                 context.Reply.Integer(isConverted);
         }
         else
         {
-            context.Reply.Error("ERR Unknown PFDEBUG subcommand '"u8, what, "'"u8);
+            context.Reply.Error("ERR Unknown PFDEBUG subcommand '"u8, subcommand, "'"u8);
         }
     }
 
@@ -258,8 +259,8 @@ internal static class HyperLogLogCommands
     }
 
     /// <summary>
-    /// Finds a HyperLogLog for writing; none if the key is absent. A non-empty <paramref name="absent"/> is the error
-    /// to reply with in that case.
+    /// Finds a HyperLogLog for writing; none if the key is absent. If the key is absent and <paramref name="absent"/>
+    /// is not empty, that error is written, but the result is still true.
     /// </summary>
     private static bool TryWrite(
         CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry,

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Raises the registers of one HyperLogLog, in place if its length stays the same and otherwise in a copy that replaces
-/// it.
+/// Raises the registers of one HyperLogLog, in place if it is dense. A sparse one can grow, so it is edited in a copy,
+/// which the caller must store (<see cref="Replacement"/>).
 /// </summary>
 internal ref struct HyperLogLogEditor
 {

@@ -92,9 +92,9 @@ internal static class ListCommands
         }
         if (!context.TryInteger(args[2], out long index))
             return;
-        QuickListCursor at = list.Seek(index);
-        if (at.IsValid)
-            context.Reply.BulkString(at.Element);
+        QuickListCursor cursor = list.Seek(index);
+        if (cursor.IsValid)
+            context.Reply.BulkString(cursor.Element);
         else
             context.Reply.Null();
     }
@@ -110,13 +110,13 @@ internal static class ListCommands
         }
         if (!context.TryInteger(args[2], out long index))
             return;
-        QuickListCursor at = list.Seek(index);
-        if (!at.IsValid)
+        QuickListCursor cursor = list.Seek(index);
+        if (!cursor.IsValid)
         {
             context.Reply.Error(Errors.IndexOutOfRange);
             return;
         }
-        list.Replace(at, args[3], context.Options);
+        list.Replace(cursor, args[3], context.Options);
         context.Reply.Ok();
         context.Keyspace.SignalModified(args[1], EventClass.List, "lset"u8);
     }
@@ -137,15 +137,15 @@ internal static class ListCommands
             return;
         }
         PackedElement pivot = PackedElement.FromText(args[3]);
-        QuickListCursor at = list.First;
-        while (at.IsValid && !at.Element.Equals(pivot))
-            at = at.Next();
-        if (!at.IsValid)
+        QuickListCursor cursor = list.First;
+        while (cursor.IsValid && !cursor.Element.Equals(pivot))
+            cursor = cursor.Next();
+        if (!cursor.IsValid)
         {
             context.Reply.Integer(-1);
             return;
         }
-        list.Insert(at, args[4], isAfter, context.Options);
+        list.Insert(cursor, args[4], isAfter, context.Options);
         context.Keyspace.SignalModified(args[1], EventClass.List, "linsert"u8);
         context.Reply.Integer(list.Count);
     }
@@ -154,6 +154,8 @@ internal static class ListCommands
     {
         if (!context.TryInteger(args[2], out long maxCount))
             return;
+        // This count cannot be negated. It is still accepted from an upstream Redis, and while the Raft group has older
+        // nodes, which accept it too.
         if (maxCount == long.MinValue && context.Version >= GroupVersion.LremMinCount && !context.IsFromSource)
         {
             context.Reply.Error(Errors.NotNegatable);
@@ -170,16 +172,16 @@ internal static class ListCommands
         bool isForward = maxCount >= 0;
         ulong left = maxCount == 0 ? ulong.MaxValue : isForward ? (ulong)maxCount : 0 - (ulong)maxCount;
         PackedElement element = PackedElement.FromText(args[3]);
-        QuickListCursor at = list.At(isForward ? ListEnd.Head : ListEnd.Tail);
+        QuickListCursor cursor = list.At(isForward ? ListEnd.Head : ListEnd.Tail);
         long removed = 0;
-        while (at.IsValid && left > 0)
+        while (cursor.IsValid && left > 0)
         {
-            if (!at.Element.Equals(element))
+            if (!cursor.Element.Equals(element))
             {
-                at = isForward ? at.Next() : at.Previous();
+                cursor = isForward ? cursor.Next() : cursor.Previous();
                 continue;
             }
-            at = list.Remove(at, isForward);
+            cursor = list.Remove(cursor, isForward);
             removed++;
             left--;
         }

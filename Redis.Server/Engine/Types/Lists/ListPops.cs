@@ -21,10 +21,10 @@ internal static class ListPops
             context.Reply.Error(Errors.Syntax);
             return false;
         }
-        int where = at + (int)keys + 1;
-        if (!ListCommands.TryEnd(context, args[where], out ListEnd end))
+        int endIndex = at + (int)keys + 1;
+        if (!ListCommands.TryEnd(context, args[endIndex], out ListEnd end))
             return false;
-        if (!TryCount(context, args, where + 1, out long count))
+        if (!TryCount(context, args, endIndex + 1, out long count))
             return false;
         pop = new MultiPopArguments(at + 1, (int)keys, end, count);
         return true;
@@ -95,8 +95,8 @@ internal static class ListPops
     }
 
     /// <summary>
-    /// LMOVE: moves one element and replies with it; false, without a reply, when there is no source. An error counts
-    /// as a reply.
+    /// LMOVE: moves one element and replies with it; returns false without replying if the source list does not exist,
+    /// and true after an error reply.
     /// </summary>
     public static bool TryMove(CommandContext context, ReadOnlySpan<byte> source, ReadOnlySpan<byte> destination,
         ListEnd from, ListEnd to)
@@ -124,9 +124,9 @@ internal static class ListPops
     /// <summary>Pops and replies with one element of a list that is not empty.</summary>
     public static void PopOne(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ListEnd end)
     {
-        QuickListCursor at = list.At(end);
-        context.Reply.BulkString(at.Element);
-        list.Remove(at);
+        QuickListCursor cursor = list.At(end);
+        context.Reply.BulkString(cursor.Element);
+        list.Remove(cursor);
         OnElementsRemoved(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
     }
 

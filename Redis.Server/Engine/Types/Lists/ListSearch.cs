@@ -51,24 +51,24 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
     public void Reply(RespWriter reply, QuickList? list, PackedElement element)
     {
         int length = list?.Count ?? 0;
-        long toLook = MaxLength == 0 ? length : Math.Min(MaxLength, length);
-        long toSkip = Rank == long.MinValue ? 0 : Math.Abs(Rank) - 1; // repeats an overflow of Redis 7.0
+        long toScan = MaxLength == 0 ? length : Math.Min(MaxLength, length);
+        long toSkip = Rank == long.MinValue ? 0 : Math.Abs(Rank) - 1; // Redis 7.0 overflows to the same result
         long wanted = Count is null ? 1 : Count == 0 ? long.MaxValue : Count.Value;
         bool isForward = Rank > 0;
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int found = 0;
-        QuickListCursor at = length == 0 ? default : list!.At(isForward ? ListEnd.Head : ListEnd.Tail);
-        for (long index = 0; index < toLook && found < wanted; index++)
+        QuickListCursor cursor = length == 0 ? default : list!.At(isForward ? ListEnd.Head : ListEnd.Tail);
+        for (long index = 0; index < toScan && found < wanted; index++)
         {
-            if (at.Element.Equals(element) && --toSkip < 0)
+            if (cursor.Element.Equals(element) && --toSkip < 0)
             {
                 reply.Integer(isForward ? index : length - 1 - index);
                 found++;
             }
-            at = isForward ? at.Next() : at.Previous();
+            cursor = isForward ? cursor.Next() : cursor.Previous();
         }
         if (Count != null)
-            reply.EndDeferred(place, '*', found);
+            reply.EndDeferred(headerOffset, '*', found);
         else if (found == 0)
             reply.Null();
     }

@@ -25,9 +25,10 @@ internal sealed class ListSerializer : ValueSerializer<QuickList>
     protected override void Digest(QuickList value, RedisDigest digest)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        // 1 is Redis's type number for a list (OBJ_LIST).
         digest.Append(1);
-        for (QuickListCursor at = value.First; at.IsValid; at = at.Next())
-            digest.Append(at.Element.AsText(scratch));
+        for (QuickListCursor cursor = value.First; cursor.IsValid; cursor = cursor.Next())
+            digest.Append(cursor.Element.AsText(scratch));
     }
 
     private static IEnumerable<bool> WriteNodes(QuickList list, RdbOutput output)
@@ -51,16 +52,16 @@ internal sealed class ListSerializer : ValueSerializer<QuickList>
     private static IEnumerable<bool> WriteList(byte[] key, QuickList list, RespWriter output)
     {
         ValueCommands.Delete(key, output);
-        for (QuickListCursor at = list.First; at.IsValid;)
+        for (QuickListCursor cursor = list.First; cursor.IsValid;)
         {
-            int place = output.BeginDeferred();
+            int headerOffset = output.BeginDeferred();
             output.BulkString("RPUSH"u8);
             output.BulkString(key);
             int words = 2;
-            for (; at.IsValid && output.Length < ValueCommands.PieceBytes; at = at.Next(), words++)
-                output.BulkString(at.Element);
+            for (; cursor.IsValid && output.Length < ValueCommands.PieceBytes; cursor = cursor.Next(), words++)
+                output.BulkString(cursor.Element);
 
-            output.EndDeferred(place, '*', words);
+            output.EndDeferred(headerOffset, '*', words);
             yield return true;
         }
     }

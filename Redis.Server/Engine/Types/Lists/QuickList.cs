@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Redis's quicklist: a doubly linked list of listpacks, filled, split and merged by Redis's rules so that a DUMP of
-/// the same history is the same bytes. Both ends are O(1), any index is O(nodes).
+/// Redis's quicklist: a doubly linked list of listpacks, filled, split and merged by Redis's rules so that the same
+/// commands produce the same DUMP payload as in Redis. Both ends are O(1), any index is O(nodes).
 /// </summary>
 internal sealed class QuickList : RedisObject
 {
@@ -16,6 +16,8 @@ internal sealed class QuickList : RedisObject
     private QuickListNode? _tail;
     private int _count;
     private long _packBytes;
+
+    // Whether a node's listpack may still be a slice of the key's record in the RecordArena.
     private bool _isInRecord;
 
     /// <summary>Creates an empty list.</summary>
@@ -107,14 +109,14 @@ internal sealed class QuickList : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        for (QuickListCursor at = First; at.IsValid; at = at.Next())
-            digest.Add(at.Element);
+        for (QuickListCursor cursor = First; cursor.IsValid; cursor = cursor.Next())
+            digest.Add(cursor.Element);
     }
 
     public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
     {
-        for (QuickListCursor at = First; at.IsValid; at = at.Next())
-            yield return digest.Value.Add(at.Element);
+        for (QuickListCursor cursor = First; cursor.IsValid; cursor = cursor.Next())
+            yield return digest.Value.Add(cursor.Element);
     }
 
     public void Push(ListEnd end, ReadOnlySpan<byte> text, DataOptions options)
@@ -256,11 +258,11 @@ internal sealed class QuickList : RedisObject
     /// </summary>
     public void RemoveRange(long start, long count)
     {
-        QuickListCursor at = Seek(start);
-        while (at.IsValid && count > 0)
+        QuickListCursor cursor = Seek(start);
+        while (cursor.IsValid && count > 0)
         {
-            QuickListNode node = at.Node;
-            int removed = (int)Math.Min(count, node.Count - at.Index);
+            QuickListNode node = cursor.Node;
+            int removed = (int)Math.Min(count, node.Count - cursor.Index);
             QuickListNode? next = node.Next;
             if (removed == node.Count)
             {
@@ -268,12 +270,12 @@ internal sealed class QuickList : RedisObject
             }
             else
             {
-                node.Pack.RemoveRange(at.Position, removed);
+                node.Pack.RemoveRange(cursor.Position, removed);
                 OnNodeResized(node, -removed);
             }
             _count -= removed;
             count -= removed;
-            at = next == null ? default : new QuickListCursor(next, 0, next.Pack.First);
+            cursor = next == null ? default : new QuickListCursor(next, 0, next.Pack.First);
         }
     }
 

@@ -8,7 +8,7 @@ internal sealed class QuickListNode
     /// <summary>The overhead that Redis assumes for an entry.</summary>
     private const int EntryOverhead = 8;
 
-    /// <summary>A node limited by elements still may not exceed this many bytes.</summary>
+    /// <summary>The size limit of a node, in bytes, when list-max-listpack-size is a number of elements.</summary>
     private const int SafeSize = 8192;
 
     private ListPack _pack;
@@ -30,7 +30,7 @@ internal sealed class QuickListNode
     public long Size => IsPlain ? _pack[_pack.First].AsText(stackalloc byte[Numbers.MaxIntegerLength]).Length
         : _pack.Size;
 
-    /// <summary>The node's elements. If a frozen copy shares them, they are copied first.</summary>
+    /// <summary>The node's elements. If a snapshot's copy of the list shares them, they are copied first.</summary>
     public ref ListPack Pack
     {
         get
@@ -54,7 +54,7 @@ internal sealed class QuickListNode
 
     public QuickListNode? Next { get; set; }
 
-    /// <summary>Returns the elements for a frozen copy, and makes this node copy-on-write.</summary>
+    /// <summary>Returns the elements for a snapshot's copy of the list, and makes this node copy-on-write.</summary>
     public ListPack Share()
     {
         _isShared = true;

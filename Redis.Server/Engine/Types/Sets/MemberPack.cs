@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The members of a small set in a listpack, which for three members takes a tenth of a hash table's memory. They are
-/// ordered like the entries of a <see cref="HashTable{TItem}"/>, so that replicas pick the same random members in
-/// either encoding.
+/// The members of a small set in a listpack, which needs far less memory than a hash table (a tenth, for three
+/// members). As in a <see cref="HashTable{TItem}"/>, a new member is appended and the last member fills the gap of a
+/// removed one. Both encodings thus have the same order, and replicas pick the same random members whichever they use.
 /// </summary>
 internal struct MemberPack
 {

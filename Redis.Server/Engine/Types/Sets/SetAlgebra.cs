@@ -30,9 +30,9 @@ internal static class SetAlgebra
             return;
         }
 
-        IntersectionCursor at = new(sets);
+        IntersectionCursor cursor = new(sets);
         long count = 0;
-        while (count < limit && at.MoveNext())
+        while (count < limit && cursor.MoveNext())
             count++;
         context.Reply.Integer(count);
     }
@@ -110,18 +110,18 @@ internal static class SetAlgebra
 
     private static void ReplyIntersection(RespWriter reply, SetValue?[] sets)
     {
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
-        for (IntersectionCursor at = new(sets); at.MoveNext(); count++)
-            reply.BulkString(at.Member);
-        reply.EndDeferred(place, '~', count);
+        for (IntersectionCursor cursor = new(sets); cursor.MoveNext(); count++)
+            reply.BulkString(cursor.Member);
+        reply.EndDeferred(headerOffset, '~', count);
     }
 
     private static SetValue Intersect(SetValue?[] sets, DataOptions options)
     {
         SetValue result = SetValue.CreateIntegers();
-        for (IntersectionCursor at = new(sets); at.MoveNext();)
-            result.Add(at.Member, options);
+        for (IntersectionCursor cursor = new(sets); cursor.MoveNext();)
+            result.Add(cursor.Member, options);
         return result;
     }
 

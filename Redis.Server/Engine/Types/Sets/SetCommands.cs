@@ -69,6 +69,7 @@ internal static class SetCommands
     {
         if (!context.TryWrite(args[1], out SetValue? set))
             return;
+        // The number of new members affects the encoding. Older nodes ignore it, so pass 0 until all are upgraded.
         int members = context.Version >= GroupVersion.PresizedSets ? args.Count - 2 : 0;
         set?.PrepareForInsert(members, context.Options);
         if (set == null)
@@ -176,7 +177,7 @@ internal static class SetCommands
         List<int> found = CollectionScan.Collect(options, context.Reply.UsesRedis70Format ? set.ScanBuckets : set.Scan,
             out cursor);
         CollectionScan.ReplyCursor(context, cursor);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         foreach (int index in found)
@@ -187,6 +188,6 @@ internal static class SetCommands
             context.Reply.BulkString(member);
             count++;
         }
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 }

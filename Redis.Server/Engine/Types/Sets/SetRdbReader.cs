@@ -15,11 +15,13 @@ internal sealed class SetRdbReader(DataOptions options)
     private SetValue ReadSet(RdbInput input, RdbOrigin origin)
     {
         int count = input.ReadCount();
-        bool isOurs = origin == RdbOrigin.Snapshot;
-        DataOptions limits = isOurs ? SetEncodingField.DefaultLimits : options;
-        SetValue set = count > (isOurs ? limits.SetMaxListpackEntries : limits.SetMaxIntsetEntries)
+        // This server's snapshots are loaded with fixed thresholds instead of the configured ones, so that the set gets
+        // the encoding that the writer of the snapshot expects.
+        bool isSnapshot = origin == RdbOrigin.Snapshot;
+        DataOptions limits = isSnapshot ? SetEncodingField.DefaultLimits : options;
+        SetValue set = count > (isSnapshot ? limits.SetMaxListpackEntries : limits.SetMaxIntsetEntries)
             ? SetValue.CreateTable()
-            : isOurs ? SetValue.FromMembers(ListPack.Create()) : SetValue.CreateIntegers();
+            : isSnapshot ? SetValue.FromMembers(ListPack.Create()) : SetValue.CreateIntegers();
         for (int left = count; left > 0; left--)
         {
             if (!set.Add(input.ReadString(), limits))

@@ -37,6 +37,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
     protected override void Digest(SetValue value, RedisDigest digest)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        // 2 is Redis's type number for a set (OBJ_SET).
         digest.Append(2);
         for (int i = 0; i < value.Count; i++)
             digest.Add(value[i].AsText(scratch));

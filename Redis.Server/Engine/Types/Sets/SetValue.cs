@@ -91,7 +91,8 @@ internal sealed class SetValue : RedisObject
     }
 
     /// <summary>
-    /// Converts to a hash table in advance if this many new members exceed the threshold, as Redis does.
+    /// Converts to a hash table in advance if the number of new members alone exceeds the current encoding's entry
+    /// limit, as Redis does.
     /// </summary>
     public void PrepareForInsert(int members, DataOptions options)
     {
@@ -167,7 +168,10 @@ internal sealed class SetValue : RedisObject
         return 0;
     }
 
-    /// <summary>One step of SSCAN as in release 0.1.0, where every set but an intset is a hash table.</summary>
+    /// <summary>
+    /// One step of SSCAN with the cursor values of release 0.1.0 of this server, where every set but an intset is a
+    /// hash table.
+    /// </summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
         if (HasIntegers)

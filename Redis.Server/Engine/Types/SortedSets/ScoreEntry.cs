@@ -17,7 +17,8 @@ internal readonly record struct ScoreEntry(double Score, byte[] Member)
 internal interface IScoreBound
 {
     /// <summary>
-    /// Whether the entry is before this boundary. It is true for a prefix of the set and false for the rest.
+    /// Whether this boundary lies above the given entry, that is, the entry sorts before it. In set order, the result
+    /// is true up to some entry and false from there on.
     /// </summary>
     bool IsAbove(double score, scoped ReadOnlySpan<byte> member);
 }

@@ -55,8 +55,8 @@ internal sealed class ScoreTree
         int rank = CountBelow(new EntryBound(score, member));
         if (rank == Count)
             return -1;
-        ScoreTreeCursor at = Seek(rank);
-        return at.Score == score && at.Member.AsSpan().SequenceEqual(member) ? rank : -1;
+        ScoreTreeCursor cursor = Seek(rank);
+        return cursor.Score == score && cursor.Member.AsSpan().SequenceEqual(member) ? rank : -1;
     }
 
     /// <summary>How many entries lie below <paramref name="bound"/>.</summary>

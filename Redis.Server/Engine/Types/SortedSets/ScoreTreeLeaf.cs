@@ -34,7 +34,8 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         ScoreTreeLeaf right = new() { Previous = this, Next = Next };
         if (Next != null)
             Next.Previous = right;
-        // Sets are often filled in order, so at either end of the tree a split leaves the full leaf full.
+        // Sets are often filled in order, so an insert at either end of the tree keeps all old entries in one full leaf
+        // and starts an empty one, instead of splitting in half.
         int kept = at == MaxEntries && Next == null ? MaxEntries : at == 0 && Previous == null ? 0 : MaxEntries / 2;
         Next = right;
         MoveToRight(right, MaxEntries - kept);

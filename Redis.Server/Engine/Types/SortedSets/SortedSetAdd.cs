@@ -17,8 +17,12 @@ internal static class SortedSetAdd
 
     private enum Outcome
     {
+        /// <summary>NX, XX, GT or LT prevented the change.</summary>
         Nothing,
+
+        /// <summary>The member already had this score.</summary>
         Unchanged,
+
         Updated,
         Added,
         NotANumber,

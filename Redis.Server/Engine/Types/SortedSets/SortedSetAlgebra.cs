@@ -27,8 +27,8 @@ internal static class SortedSetAlgebra
         SortBySize(query.Sources);
         long count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        for (SortedSetSourceCursor at = query.Sources[0].Walk(); count < query.Limit && at.MoveNext();)
-            count += TryIntersect(query, at.Member.AsText(scratch), at.Score, out _) ? 1 : 0;
+        for (SortedSetSourceCursor cursor = query.Sources[0].Walk(); count < query.Limit && cursor.MoveNext();)
+            count += TryIntersect(query, cursor.Member.AsText(scratch), cursor.Score, out _) ? 1 : 0;
         context.Reply.Integer(count);
     }
 
@@ -75,10 +75,10 @@ internal static class SortedSetAlgebra
         SortBySize(query.Sources);
         SortedSetTable result = new();
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        for (SortedSetSourceCursor at = query.Sources[0].Walk(); at.MoveNext();)
+        for (SortedSetSourceCursor cursor = query.Sources[0].Walk(); cursor.MoveNext();)
         {
-            ReadOnlySpan<byte> member = at.Member.AsText(scratch);
-            if (TryIntersect(query, member, at.Score, out double score))
+            ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
+            if (TryIntersect(query, member, cursor.Score, out double score))
                 result.Set(member, score);
         }
         return result;
@@ -105,11 +105,11 @@ internal static class SortedSetAlgebra
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         foreach (SortedSetSource source in query.Sources)
         {
-            for (SortedSetSourceCursor at = source.Walk(); at.MoveNext();)
+            for (SortedSetSourceCursor cursor = source.Walk(); cursor.MoveNext();)
             {
-                double weighed = source.ApplyWeight(at.Score);
-                ref double score = ref scores.GetOrAdd(at.Member.AsText(scratch), out bool existed);
-                score = existed ? Combine(score, weighed, query.Aggregate) : weighed;
+                double weighted = source.ApplyWeight(cursor.Score);
+                ref double score = ref scores.GetOrAdd(cursor.Member.AsText(scratch), out bool existed);
+                score = existed ? Combine(score, weighted, query.Aggregate) : weighted;
             }
         }
         SortedSetTable result = new();
@@ -133,16 +133,16 @@ internal static class SortedSetAlgebra
         // As in Redis, choose the cheaper algorithm: look up each member in every other input, or copy the first input
         // and remove the others' members.
         bool isLookup = (long)sources[0].Count * sources.Length / 2 <= total;
-        for (SortedSetSourceCursor at = sources[0].Walk(); at.MoveNext();)
+        for (SortedSetSourceCursor cursor = sources[0].Walk(); cursor.MoveNext();)
         {
-            ReadOnlySpan<byte> member = at.Member.AsText(scratch);
+            ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
             if (!isLookup || !IsInAny(sources, member))
-                result.Set(member, at.Score);
+                result.Set(member, cursor.Score);
         }
         for (int other = 1; !isLookup && other < sources.Length && result.Count > 0; other++)
         {
-            for (SortedSetSourceCursor at = sources[other].Walk(); at.MoveNext();)
-                result.Remove(at.Member.AsText(scratch));
+            for (SortedSetSourceCursor cursor = sources[other].Walk(); cursor.MoveNext();)
+                result.Remove(cursor.Member.AsText(scratch));
         }
         return result;
     }

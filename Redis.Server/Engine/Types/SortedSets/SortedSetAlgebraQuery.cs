@@ -48,7 +48,7 @@ internal sealed class SortedSetAlgebraQuery
     public long Limit { get; private set; } = long.MaxValue;
 
     /// <summary>
-    /// Parses the arguments from numkeys, at index <paramref name="at"/>, on. Returns null after replying with an
+    /// Parses the arguments, starting with numkeys at index <paramref name="at"/>. Returns null after replying with an
     /// error.
     /// </summary>
     public static SortedSetAlgebraQuery? Parse(CommandContext context, CommandArgs args, int at, AlgebraForm form,
@@ -99,10 +99,10 @@ internal sealed class SortedSetAlgebraQuery
     private bool TryOption(CommandContext context, CommandArgs args, ref int index, AlgebraForm form, bool isDifference)
     {
         int left = args.Count - index;
-        bool isWeighed = !isDifference && form != AlgebraForm.Count;
-        if (isWeighed && left > Sources.Length && args.Is(index, "weights"u8))
+        bool allowsWeights = !isDifference && form != AlgebraForm.Count;
+        if (allowsWeights && left > Sources.Length && args.Is(index, "weights"u8))
             return TryWeights(context, args, ref index);
-        if (isWeighed && left > 1 && args.Is(index, "aggregate"u8))
+        if (allowsWeights && left > 1 && args.Is(index, "aggregate"u8))
             return TryAggregate(context, args, ref index);
         if (form == AlgebraForm.Reply && args.Is(index, "withscores"u8))
         {

@@ -201,20 +201,20 @@ internal static class SortedSetCommands
     private static void ScanPacked(CommandContext context, SortedSetValue set, ScanOptions options)
     {
         CollectionScan.ReplyCursor(context, 0);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        SortedSetCursor at = set.Seek(0);
-        for (int left = set.Count; left > 0; left--, at.MoveNext())
+        SortedSetCursor cursor = set.Seek(0);
+        for (int left = set.Count; left > 0; left--, cursor.MoveNext())
         {
-            ReadOnlySpan<byte> member = at.Member.AsText(scratch);
+            ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
             if (!options.Matches(member))
                 continue;
             context.Reply.BulkString(member);
-            ReplyPackedScore(context.Reply, at.Score);
+            ReplyPackedScore(context.Reply, cursor.Score);
             count += 2;
         }
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 
     /// <summary>
@@ -233,7 +233,7 @@ internal static class SortedSetCommands
         List<int> found = CollectionScan.Collect(
             options, context.Reply.UsesRedis70Format ? members.ScanBuckets : members.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
         foreach (int index in found)
@@ -241,10 +241,10 @@ internal static class SortedSetCommands
             if (!options.Matches(members.KeyAt(index)))
                 continue;
             context.Reply.BulkString(members.KeyAt(index));
-            // Only this reply formats scores with 17 digits.
+            // Unlike other replies, ZSCAN of a hash table formats scores with 17 significant digits.
             context.Reply.BulkString(digits[..Numbers.FormatLongDouble(members.ValueAt(index), digits)]);
             count += 2;
         }
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 }

@@ -92,8 +92,8 @@ internal struct SortedSetPack
     /// <summary>Whether a score is kept as an integer.</summary>
     public static bool IsStoredAsInteger(double score)
     {
-        const double MostWhole = 1L << 62;
-        return Math.Abs(score) <= MostWhole && score == (long)score;
+        const double MaxInteger = 1L << 62;
+        return Math.Abs(score) <= MaxInteger && score == (long)score;
     }
 
     /// <summary>

@@ -26,14 +26,14 @@ internal static class SortedSetPops
         pop = default;
         if (!context.TryInteger(args[at], 1, long.MaxValue, out long keys, "ERR numkeys should be greater than 0"u8))
             return false;
-        int where = keys >= args.Count - at - 1 ? 0 : at + (int)keys + 1;
-        bool isMax = where > 0 && args.Is(where, "max"u8);
-        if (where == 0 || (!isMax && !args.Is(where, "min"u8)))
+        int endIndex = keys >= args.Count - at - 1 ? 0 : at + (int)keys + 1;
+        bool isMax = endIndex > 0 && args.Is(endIndex, "max"u8);
+        if (endIndex == 0 || (!isMax && !args.Is(endIndex, "min"u8)))
         {
             context.Reply.Error(Errors.Syntax);
             return false;
         }
-        if (!ListPops.TryCount(context, args, where + 1, out long count))
+        if (!ListPops.TryCount(context, args, endIndex + 1, out long count))
             return false;
         pop = new MultiPopArguments(at + 1, (int)keys, isMax, count);
         return true;
@@ -112,17 +112,17 @@ internal static class SortedSetPops
         int count, bool isNested)
     {
         RankRange range = new(isMax ? set.Count - count : 0, count);
-        SortedSetCursor at = set.Seek(isMax ? range.Last : range.First);
+        SortedSetCursor cursor = set.Seek(isMax ? range.Last : range.First);
         for (int left = count; left > 0; left--)
         {
             if (isNested)
                 context.Reply.ArrayHeader(2);
-            context.Reply.BulkString(at.Member);
-            context.Reply.Double(at.Score);
+            context.Reply.BulkString(cursor.Member);
+            context.Reply.Double(cursor.Score);
             if (isMax)
-                at.MovePrevious();
+                cursor.MovePrevious();
             else
-                at.MoveNext();
+                cursor.MoveNext();
         }
         set.RemoveRange(range);
         SortedSetCommands.OnMembersRemoved(context, key, set, isMax ? "zpopmax"u8 : "zpopmin"u8);

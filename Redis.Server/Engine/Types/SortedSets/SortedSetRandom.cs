@@ -7,12 +7,12 @@ internal static class SortedSetRandom
     {
         if (args.Count == 2)
         {
-            if (!context.TryRead(args[1], out SortedSetValue? whole))
+            if (!context.TryRead(args[1], out SortedSetValue? found))
                 return;
-            if (whole == null)
+            if (found == null)
                 context.Reply.Null();
             else
-                context.Reply.BulkString(whole.Seek(context.Random.Next(whole.Count)).Member);
+                context.Reply.BulkString(found.Seek(context.Random.Next(found.Count)).Member);
             return;
         }
         if (!HashIteration.TryCount(context, args, "withscores"u8, out long count, out bool hasScores)
@@ -37,8 +37,8 @@ internal static class SortedSetRandom
         DeterministicRandom random = context.RandomForReply;
         for (; count > 0 && !context.Reply.IsMuted; count--)
         {
-            SortedSetCursor at = set.Seek(random.Next(set.Count));
-            SortedSetReplies.Entry(context.Reply, at.Member, at.Score, hasScores);
+            SortedSetCursor cursor = set.Seek(random.Next(set.Count));
+            SortedSetReplies.Entry(context.Reply, cursor.Member, cursor.Score, hasScores);
         }
     }
 
@@ -47,8 +47,8 @@ internal static class SortedSetRandom
         SortedSetReplies.Header(context.Reply, count, hasScores);
         foreach (int rank in Sample.Distinct(context.Random, count, set.Count))
         {
-            SortedSetCursor at = set.Seek(rank);
-            SortedSetReplies.Entry(context.Reply, at.Member, at.Score, hasScores);
+            SortedSetCursor cursor = set.Seek(rank);
+            SortedSetReplies.Entry(context.Reply, cursor.Member, cursor.Score, hasScores);
         }
     }
 }

@@ -38,9 +38,9 @@ internal static class SortedSetRanges
         }
         SortedSetValue result = SortedSetValue.Create(context.Options, range.Count, 0);
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        SortedSetCursor at = source!.Seek(range.First);
-        for (int left = range.Count; left > 0; left--, at.MoveNext())
-            result.Set(at.Member.AsText(scratch), at.Score, context.Options);
+        SortedSetCursor cursor = source!.Seek(range.First);
+        for (int left = range.Count; left > 0; left--, cursor.MoveNext())
+            result.Set(cursor.Member.AsText(scratch), cursor.Score, context.Options);
         SortedSetAlgebra.Store(context, args[1], result, "zrangestore"u8);
     }
 

@@ -39,9 +39,11 @@ internal sealed class SortedSetRdbReader(DataOptions options)
         ListPack pack = input.LoadPack(bytes);
         if (pack.Count % 2 != 0)
             throw input.CorruptionError("A sorted set has a member without score");
-        bool isKept = origin == RdbOrigin.Snapshot
+        // Keep the listpack as it is if it comes from this server's snapshot, or from a Redis file and is small enough.
+        // A client's RESTORE payload is always rebuilt, which checks it for duplicates.
+        bool keepsListPack = origin == RdbOrigin.Snapshot
             || (origin == RdbOrigin.Redis && pack.Count / 2 <= options.ZsetMaxListpackEntries);
-        return isKept ? SortedSetValue.FromPack(pack) : UnpackSortedSet(input, bytes, _listPack);
+        return keepsListPack ? SortedSetValue.FromPack(pack) : UnpackSortedSet(input, bytes, _listPack);
     }
 
     private SortedSetValue UnpackSortedSet(RdbInput input, byte[] bytes, PackedReader reader)

@@ -26,14 +26,14 @@ internal static class SortedSetReplies
         Header(reply, range.Count, hasScores);
         if (range.Count == 0 || reply.IsMuted)
             return;
-        SortedSetCursor at = set!.Seek(isReverse ? range.Last : range.First);
+        SortedSetCursor cursor = set!.Seek(isReverse ? range.Last : range.First);
         for (int left = range.Count; left > 0; left--)
         {
-            Entry(reply, at.Member, at.Score, hasScores);
+            Entry(reply, cursor.Member, cursor.Score, hasScores);
             if (isReverse)
-                at.MovePrevious();
+                cursor.MovePrevious();
             else
-                at.MoveNext();
+                cursor.MoveNext();
         }
     }
 }

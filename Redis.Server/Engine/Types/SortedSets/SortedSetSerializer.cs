@@ -33,13 +33,14 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
     protected override void Digest(SortedSetValue value, RedisDigest digest)
     {
         Span<byte> text = stackalloc byte[32];
+        // 3 is Redis's type number for a sorted set (OBJ_ZSET).
         digest.Append(3);
-        SortedSetCursor at = value.Count == 0 ? default : value.Seek(0);
-        for (int left = value.Count; left > 0; left--, at.MoveNext())
+        SortedSetCursor cursor = value.Count == 0 ? default : value.Seek(0);
+        for (int left = value.Count; left > 0; left--, cursor.MoveNext())
         {
             RedisDigest member = new();
-            member.Append(at.Member.AsText(text));
-            member.Append(text[..Numbers.FormatLongDouble(at.Score, text)]);
+            member.Append(cursor.Member.AsText(text));
+            member.Append(text[..Numbers.FormatLongDouble(cursor.Score, text)]);
             digest.Add(member);
         }
     }
@@ -56,11 +57,11 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
 
     private static IEnumerable<bool> WriteFromHighest(SortedSetTable table, RdbOutput output)
     {
-        ScoreTreeCursor at = table.Count == 0 ? default : table.Order.Seek(table.Count - 1);
-        for (int left = table.Count; left > 0; left--, at.MovePrevious())
+        ScoreTreeCursor cursor = table.Count == 0 ? default : table.Order.Seek(table.Count - 1);
+        for (int left = table.Count; left > 0; left--, cursor.MovePrevious())
         {
-            output.String(at.Member);
-            output.Double(at.Score);
+            output.String(cursor.Member);
+            output.Double(cursor.Score);
             yield return true;
         }
     }

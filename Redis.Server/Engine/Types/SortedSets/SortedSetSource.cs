@@ -26,8 +26,8 @@ internal readonly record struct SortedSetSource(RedisObject? Value, double Weigh
     /// <summary>The score times the weight; 0 for an infinite score times 0.</summary>
     public double ApplyWeight(double score)
     {
-        double weighed = (IgnoresScores ? 1 : score) * Weight;
-        return double.IsNaN(weighed) ? 0 : weighed;
+        double weighted = (IgnoresScores ? 1 : score) * Weight;
+        return double.IsNaN(weighted) ? 0 : weighted;
     }
 
     public SortedSetSourceCursor Walk() => new(Value);

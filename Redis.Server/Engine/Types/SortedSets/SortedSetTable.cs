@@ -85,11 +85,11 @@ internal sealed class SortedSetTable
 
     public void RemoveRange(RankRange range)
     {
-        ScoreTreeCursor at = _order.Seek(range.First);
+        ScoreTreeCursor cursor = _order.Seek(range.First);
         for (int left = range.Count; left > 0; left--)
         {
-            RemoveFromTable(_scores.IndexOf(at.Member));
-            at.MoveNext();
+            RemoveFromTable(_scores.IndexOf(cursor.Member));
+            cursor.MoveNext();
         }
         _order.RemoveRange(range.First, range.Count);
     }

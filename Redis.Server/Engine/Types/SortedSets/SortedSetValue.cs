@@ -50,9 +50,9 @@ internal sealed class SortedSetValue : RedisObject
         if (table.Count > options.ZsetMaxListpackEntries || table.LongestMember > options.ZsetMaxListpackValue)
             return new SortedSetValue(table);
         SortedSetValue set = new(ListPack.Create());
-        ScoreTreeCursor at = table.Order.Seek(0);
-        for (int left = table.Count; left > 0; left--, at.MoveNext())
-            set._pack.Append(at.Score, at.Member);
+        ScoreTreeCursor cursor = table.Order.Seek(0);
+        for (int left = table.Count; left > 0; left--, cursor.MoveNext())
+            set._pack.Append(cursor.Score, cursor.Member);
         return set;
     }
 
@@ -136,9 +136,9 @@ internal sealed class SortedSetValue : RedisObject
     {
         SortedSetTable table = new();
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        SortedSetCursor at = new(_pack, _pack.Pack.First);
-        for (int left = _pack.Count; left > 0; left--, at.MoveNext())
-            table.Set(at.Member.AsText(scratch), at.Score);
+        SortedSetCursor cursor = new(_pack, _pack.Pack.First);
+        for (int left = _pack.Count; left > 0; left--, cursor.MoveNext())
+            table.Set(cursor.Member.AsText(scratch), cursor.Score);
         _table = table;
         _pack = default;
     }
@@ -166,15 +166,18 @@ internal sealed class SortedSetValue : RedisObject
     public override void AddTo(ref Digest digest)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        SortedSetCursor at = Count == 0 ? default : Seek(0);
-        for (int left = Count; left > 0; left--, at.MoveNext())
+        SortedSetCursor cursor = Count == 0 ? default : Seek(0);
+        for (int left = Count; left > 0; left--, cursor.MoveNext())
         {
-            digest.Add(at.Member.AsText(scratch));
-            digest.Add(at.Score);
+            digest.Add(cursor.Member.AsText(scratch));
+            digest.Add(cursor.Score);
         }
     }
 
-    /// <summary>A frozen table has no order, so the members are summed.</summary>
+    /// <summary>
+    /// Adds the members to the digest in an order-independent way, because the copy that <see cref="Freeze"/> returns
+    /// has no tree and cannot be walked in score order.
+    /// </summary>
     public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
     {
         if (_table == null)
@@ -198,9 +201,9 @@ internal sealed class SortedSetValue : RedisObject
 
     private void AddPacked(ref Digest digest)
     {
-        SortedSetCursor at = Count == 0 ? default : Seek(0);
-        for (int left = Count; left > 0; left--, at.MoveNext())
-            AddMember(ref digest, at.Member, at.Score);
+        SortedSetCursor cursor = Count == 0 ? default : Seek(0);
+        for (int left = Count; left > 0; left--, cursor.MoveNext())
+            AddMember(ref digest, cursor.Member, cursor.Score);
     }
 
     private RankRange Within<TBound>(TBound start, TBound end)

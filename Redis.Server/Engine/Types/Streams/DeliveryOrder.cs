@@ -26,6 +26,6 @@ internal sealed class DeliveryOrder(MemoryCounter tally)
             tally.Bytes -= BytesPerEntry;
     }
 
-    /// <summary>Subtracts the index's memory from the tally when its group is deleted.</summary>
+    /// <summary>Subtracts the index's memory from the stream's memory counter when its group is deleted.</summary>
     public void Release() => tally.Bytes -= (long)BytesPerEntry * _entries.Count;
 }

@@ -9,7 +9,8 @@ internal readonly record struct IdPosition(int Page, int Index);
 
 /// <summary>
 /// A map sorted by stream id, in pages of up to 128 entries, so that lookups, inserts and removals are fast anywhere in
-/// it. Copying takes only the list of pages, which are then copy-on-write on both sides.
+/// it. A copy duplicates only the list of pages. The pages are shared, and either table clones a page before it
+/// modifies it.
 /// </summary>
 internal sealed class IdTable<T>
     where T : struct
@@ -38,7 +39,10 @@ internal sealed class IdTable<T>
     public IdPosition Last =>
         _end == _first ? new IdPosition(_end, 0) : new IdPosition(_end - 1, _pages[_end - 1].Count - 1);
 
-    /// <summary>The copy-on-write generation. Data marked with an earlier one may be shared with a copy.</summary>
+    /// <summary>
+    /// The copy-on-write generation. <see cref="Share"/> increments it, so a page that was created in an earlier
+    /// generation may be shared with a copy.
+    /// </summary>
     public int Generation { get; private set; }
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
@@ -56,7 +60,7 @@ internal sealed class IdTable<T>
         return copy;
     }
 
-    /// <summary>Subtracts the table's memory from the tally when it is discarded.</summary>
+    /// <summary>Subtracts the table's memory from the stream's memory counter when it is discarded.</summary>
     public void Release() => AddMemory(-_bytes);
 
     public StreamId IdAt(IdPosition place) => _pages[place.Page].IdAt(place.Index);
@@ -188,7 +192,7 @@ internal sealed class IdTable<T>
         RemovePage(page + 1);
     }
 
-    /// <summary>Adds bytes to the table's size and to the tally.</summary>
+    /// <summary>Adds bytes to the table's size and to the stream's memory counter.</summary>
     private void AddMemory(long bytes)
     {
         _bytes += bytes;
@@ -338,7 +342,10 @@ internal sealed class IdTable<T>
             return copy;
         }
 
-        /// <summary>Moves the entries to the start of the arrays, growing those to the capacity if needed.</summary>
+        /// <summary>
+        /// Moves the entries to the start of the arrays, and grows the arrays to <paramref name="capacity"/> if they
+        /// are smaller.
+        /// </summary>
         private void Restart(int capacity)
         {
             bool grows = capacity > _ids.Length;

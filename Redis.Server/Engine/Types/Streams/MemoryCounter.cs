@@ -1,6 +1,8 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The total memory of one value, which each of its parts updates.</summary>
+/// <summary>
+/// The memory use of one stream. Its tables, groups and consumers share this counter and update it as they change.
+/// </summary>
 internal sealed class MemoryCounter
 {
     public long Bytes { get; set; }

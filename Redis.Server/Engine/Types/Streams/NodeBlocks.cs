@@ -1,12 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Allocates the nodes of a large stream contiguously in blocks. A full node wastes no space, the garbage collector has
-/// nothing to move, and a stream that is trimmed as it grows reuses its blocks.
+/// Allocates the nodes (listpacks of entries) of a large stream as adjacent slices of large arrays, called blocks. A
+/// full node wastes no space, the garbage collector has nothing to move, and a stream that is trimmed as it grows
+/// reuses its blocks.
 /// </summary>
 internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
-    // The default node size, and the space reserved for a node, which its last entry may overfill.
+    // The default of stream-node-max-bytes, and the space reserved for a node. The reserve is larger because a node's
+    // last entry may exceed the limit.
     private const int DefaultNodeSize = 4096;
     private const int NodeCapacity = DefaultNodeSize + 512;
 
@@ -16,13 +18,14 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     private const int MinBlockSize = 16 * 1024;
     private const int MaxBlockSize = 256 * 1024;
 
-    // A block is at most this fraction of the stream, which bounds the unused space.
+    // A block is no larger than the stream's size divided by this number, which bounds the unused space.
     private const int MinBlockCount = 8;
 
     // The block that is being filled, and where its next node begins.
     private byte[]? _block;
     private int _next;
 
+    // An emptied block that is kept for reuse.
     private byte[]? _empty;
 
     /// <summary>Allocates a new last node. The previous one must have been closed.</summary>
@@ -58,8 +61,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     public void Share() => _block = null;
 
     /// <summary>
-    /// Handles a removed node. If few nodes remain in its block they move out, and the block is reused unless a copy of
-    /// the stream shares it. Returns the change in the moved nodes' memory.
+    /// Handles a removed node. If few nodes remain in its block, they are copied to arrays of their own, and the block
+    /// is kept for reuse unless a copy of the stream shares it. Returns the change in the moved nodes' memory.
     /// </summary>
     public long Remove(StreamId id, in StreamNode removed, long streamBytes)
     {
@@ -75,20 +78,20 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         for (; IsIn(block, before); before = nodes.Previous(before))
             first = before;
         IdPosition end = first;
-        int left = 0;
+        int liveBytes = 0;
         for (; IsIn(block, end); end = nodes.Next(end))
-            left += nodes.ValueAt(end).Pack.Capacity;
+            liveBytes += nodes.ValueAt(end).Pack.Capacity;
 
         // Nodes at the start of a long stream will be trimmed soon, so they are not worth moving.
-        if (left > (nodes.IsNone(before) && streamBytes > MaxBlockSize ? 0 : block.Length / 4))
+        if (liveBytes > (nodes.IsNone(before) && streamBytes > MaxBlockSize ? 0 : block.Length / 4))
             return 0;
-        long more = 0;
+        long memoryChange = 0;
         for (IdPosition at = first; at != end; at = nodes.Next(at))
         {
             ref StreamNode node = ref nodes.ValueForWrite(at);
-            more -= node.MemoryBytes;
+            memoryChange -= node.MemoryBytes;
             node.Detach(nodes.Generation);
-            more += node.MemoryBytes;
+            memoryChange += node.MemoryBytes;
         }
 
         if (_block == block)
@@ -98,12 +101,15 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         {
             _empty = block;
         }
-        return more;
+        return memoryChange;
     }
 
     private bool IsIn(byte[] block, IdPosition place) =>
         !nodes.IsNone(place) && nodes.ValueAt(place).Pack.BackingArray == block;
 
-    /// <summary>Whether the block can have no more nodes beyond this position.</summary>
+    /// <summary>
+    /// Whether the position is past an end of the table or holds a node of another block. A node with its own array is
+    /// no boundary, because more nodes of the block may lie beyond it.
+    /// </summary>
     private bool IsBlockBoundary(IdPosition place) => nodes.IsNone(place) || nodes.ValueAt(place).Pack.IsSlice;
 }

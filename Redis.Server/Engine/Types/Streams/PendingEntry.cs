@@ -17,8 +17,8 @@ internal readonly record struct PendingEntry(StreamId Id, StreamConsumer? Consum
     public bool IsIdle(long now, long minIdle) => Consumer is null || minIdle <= 0 || now - DeliveryTime >= minIdle;
 
     /// <summary>
-    /// The delivery count after one more delivery. It saturates, but wraps around in groups before
-    /// <see cref="GroupVersion.Redis88"/>.
+    /// The delivery count after one more delivery. It stops at long.MaxValue. Older nodes wrap around instead, so this
+    /// does too until the Raft group has reached <see cref="GroupVersion.Redis88"/>.
     /// </summary>
     public long NextCount(int groupVersion) =>
         DeliveryCount == long.MaxValue && groupVersion >= GroupVersion.Redis88 ? DeliveryCount

@@ -23,7 +23,8 @@ internal ref struct ProducerArguments
     public ReadOnlySpan<byte> Id { get; private set; }
 
     /// <summary>
-    /// The IDMPAUTO id as release 0.2.0 computed it, which a stream may still store; otherwise empty.
+    /// The IDMPAUTO id as release 0.2.0 of this server computed it, because a stream may still store such ids. Empty
+    /// without IDMPAUTO.
     /// </summary>
     public ReadOnlySpan<byte> LegacyId { get; private set; }
 
@@ -75,7 +76,8 @@ internal ref struct ProducerArguments
     }
 
     /// <summary>
-    /// The id that Redis computes, so that retries are recognized after a migration in either direction.
+    /// Computes the same id as Redis, so that a retry is still recognized after the data has moved from Redis to this
+    /// server or back.
     /// </summary>
     private static byte[] IdOf(CommandArgs pairs)
     {

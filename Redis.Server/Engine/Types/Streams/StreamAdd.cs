@@ -109,8 +109,8 @@ internal static class StreamAdd
     }
 
     /// <summary>
-    /// Detects a duplicate and replies with the original entry's id. A command replicated from Redis always counts as
-    /// one, because Redis propagates an XADD without an explicit id only if it added nothing.
+    /// Detects a duplicate and replies with the original entry's id. A command replicated from an upstream Redis always
+    /// counts as a duplicate, because Redis propagates an XADD without an explicit id only if it added nothing.
     /// </summary>
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
         ProducerArguments producer)

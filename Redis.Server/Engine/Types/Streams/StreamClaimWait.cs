@@ -1,13 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Computes when to recheck a consumer blocked with CLAIM, for which entries become available just by being idle.
+/// Computes when to recheck a consumer that is blocked in XREADGROUP with CLAIM. Pending entries become claimable just
+/// by staying idle, so no write would wake that consumer.
 /// </summary>
 internal static class StreamClaimWait
 {
     /// <summary>
-    /// Returns the earliest time at which an entry can be claimed, unless one is backdated. If one can be claimed now,
-    /// <paramref name="key"/> is its stream. Has no side effects.
+    /// Returns the earliest time at which a pending entry can be claimed, assuming that no XCLAIM sets an earlier
+    /// delivery time. If an entry can be claimed now, <paramref name="key"/> is its stream. Has no side effects.
     /// </summary>
     public static long NextTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key)
     {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Redis 8.6's XCFGSET, which sets how long and how many idempotency ids a stream keeps, and XIDMPRECORD, which
-/// restores one from an append-only file.
+/// Redis 8.6's XCFGSET, which sets how many idempotency ids (XADD IDMP) a stream keeps and for how long, and
+/// XIDMPRECORD, with which an append-only file restores such an id.
 /// </summary>
 internal static class StreamConfigCommands
 {

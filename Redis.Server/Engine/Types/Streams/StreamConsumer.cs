@@ -19,22 +19,24 @@ internal sealed class StreamConsumer : INamed
 
     public ReadOnlySpan<byte> Name => _name;
 
-    /// <summary>The time of its last attempt to read or claim, in milliseconds.</summary>
+    /// <summary>The time of the consumer's last attempt to read or claim, in milliseconds.</summary>
     public long SeenTime { get; set; }
 
-    /// <summary>The time of its last successful read or claim, or -1.</summary>
+    /// <summary>The time of the consumer's last successful read or claim, or -1.</summary>
     public long ActiveTime { get; set; } = -1;
 
-    /// <summary>The number of entries delivered to it and not acknowledged.</summary>
+    /// <summary>The number of entries delivered to the consumer and not acknowledged.</summary>
     public int PendingCount => Pending.Count;
 
-    /// <summary>The number by which the group's pending entries refer to it.</summary>
+    /// <summary>
+    /// The consumer's number within its group. Pending entries store this number to identify their owner.
+    /// </summary>
     public int Number { get; }
 
-    /// <summary>Its memory, excluding the pending entries.</summary>
+    /// <summary>The consumer's memory use, excluding the pending entries.</summary>
     public long MemoryBytes => OverheadBytes + HeapSize.Array(_name.Length);
 
-    /// <summary>The ids of its pending entries. The group stores their delivery times and counts.</summary>
+    /// <summary>The ids of the consumer's pending entries. The group stores their delivery times and counts.</summary>
     public IdTable<Nothing> Pending { get; }
 
     /// <summary>Returns an independent copy-on-write copy.</summary>

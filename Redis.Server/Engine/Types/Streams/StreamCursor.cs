@@ -2,7 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Walks the entries of a stream between two ids, forward or backward, and the fields of each. The stream must not
-/// change meanwhile.
+/// change meanwhile. Each node is a listpack that starts with a "master entry", whose field names later entries can
+/// reuse (see <see cref="StreamNode"/>).
 /// </summary>
 internal ref struct StreamCursor
 {
@@ -14,7 +15,8 @@ internal ref struct StreamCursor
     private IdPosition _place;
     private bool _isLoaded;
 
-    // The current node: its id, its listpack, and the positions of the first master field and of the 0 after the last.
+    // The current node: its id, its listpack, and the positions of the first master field and of the 0 that ends the
+    // master entry.
     private StreamId _master;
     private ListPack _pack;
     private int _masterFields;
@@ -34,7 +36,9 @@ internal ref struct StreamCursor
             _place = nodes.First;
     }
 
-    /// <summary>Creates a forward cursor that resumes after a mark, which must still be valid.</summary>
+    /// <summary>
+    /// Creates a forward cursor that resumes after a saved position (a mark), which must still be valid.
+    /// </summary>
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamMark before)
         : this(nodes, from, StreamId.Max, isReverse: false, before.Place) => _offsetBefore = before.Offset;
 
@@ -118,7 +122,8 @@ internal ref struct StreamCursor
     }
 
     /// <summary>
-    /// Returns the position of the next entry's flags, or of the node's first; none at the end of the node.
+    /// Returns the position of the next entry's flags, starting with the node's first entry. Returns
+    /// <see cref="ListPack.None"/> at the end of the node.
     /// </summary>
     private int NextEntryPosition()
     {
@@ -136,7 +141,8 @@ internal ref struct StreamCursor
     }
 
     /// <summary>
-    /// Returns the position of the previous entry's flags, or of the node's last; none at the start of the node.
+    /// Returns the position of the previous entry's flags, starting with the node's last entry. Returns
+    /// <see cref="ListPack.None"/> at the start of the node.
     /// </summary>
     private readonly int PreviousEntryPosition()
     {

@@ -12,43 +12,43 @@ internal static class StreamDelivery
         in StreamReadArguments read)
     {
         List<StreamId> claimed = read.Claims ? FindClaimable(context, stream, group, read.MinIdle, read.MaxCount) : [];
-        StreamCursor at = stream.UndeliveredTo(group);
-        bool hasNew = claimed.Count < read.MaxCount && at.MoveNext();
+        StreamCursor cursor = stream.UndeliveredTo(group);
+        bool hasNew = claimed.Count < read.MaxCount && cursor.MoveNext();
         if (!hasNew && claimed.Count == 0)
             return false;
         StreamReadCommands.BeginKey(context.Reply, key);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = claimed.Count;
         foreach (StreamId id in claimed)
             Claim(context, key, stream, group, consumer, id);
         if (!hasNew)
         {
             consumer.ActiveTime = context.Now;
-            context.Reply.EndDeferred(place, '*', count);
+            context.Reply.EndDeferred(headerOffset, '*', count);
             return true;
         }
 
         do
         {
-            group.RecordRead(stream, at.Id);
+            group.RecordRead(stream, cursor.Id);
             if (!read.IsNoAck)
             {
-                group.SetPending(at.Id, consumer, context.Now, deliveryCount: 1);
-                context.Effects?.OnDelivered(key, group, at.Id);
+                group.SetPending(cursor.Id, consumer, context.Now, deliveryCount: 1);
+                context.Effects?.OnDelivered(key, group, cursor.Id);
             }
 
             if (read.Claims)
-                ReplyDelivered(context.Reply, ref at, idle: 0, deliveries: 0);
+                ReplyDelivered(context.Reply, ref cursor, idle: 0, deliveries: 0);
             else
-                context.Reply.Entry(ref at);
-            group.LastDeliveredMark = stream.Mark(ref at);
+                context.Reply.Entry(ref cursor);
+            group.LastDeliveredMark = stream.Mark(ref cursor);
             count++;
         }
-        while (count < read.MaxCount && at.MoveNext());
+        while (count < read.MaxCount && cursor.MoveNext());
         if (!read.IsNoAck || claimed.Count > 0)
             consumer.ActiveTime = context.Now;
         context.Effects?.OnGroupAdvanced(key, group);
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
         return true;
     }
 
@@ -123,14 +123,14 @@ internal static class StreamDelivery
     {
         RespWriter reply = context.Reply;
         StreamReadCommands.BeginKey(reply, key);
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         if (after.TryNext(out StreamId first))
         {
-            for (StreamGroup.PendingCursor at = group.PendingOf(consumer, first, StreamId.Max); count < maxCount
-                && at.MoveNext(); count++)
+            for (StreamGroup.PendingCursor cursor = group.PendingOf(consumer, first, StreamId.Max); count < maxCount
+                && cursor.MoveNext(); count++)
             {
-                PendingEntry pending = at.Current;
+                PendingEntry pending = cursor.Current;
                 StreamCursor entry = stream.Range(pending.Id, pending.Id);
                 if (entry.MoveNext())
                 {
@@ -146,6 +146,6 @@ internal static class StreamDelivery
             }
         }
 
-        reply.EndDeferred(place, '*', count);
+        reply.EndDeferred(headerOffset, '*', count);
     }
 }

@@ -20,7 +20,8 @@ internal sealed class StreamGroup : INamed
     private readonly List<StreamConsumer?> _numbered;
     private readonly Stack<int> _free;
 
-    // Released entries store this sequence number as their delivery time, which preserves their order.
+    // A counter of XNACK releases. A released entry stores the counter's value in place of its delivery time, so
+    // released entries sort in the order of their release, and before all delivered entries.
     private long _lastReleaseSequence;
     private DeliveryOrder? _order;
 
@@ -137,7 +138,7 @@ internal sealed class StreamGroup : INamed
         return count;
     }
 
-    /// <summary>Subtracts the group's memory from the stream's tally when the group is deleted.</summary>
+    /// <summary>Subtracts the group's memory from the stream's memory counter when the group is deleted.</summary>
     public void ReleaseMemory()
     {
         foreach (StreamConsumer consumer in _consumers)
@@ -189,7 +190,10 @@ internal sealed class StreamGroup : INamed
     public PendingCursor PendingOf(StreamConsumer consumer, StreamId from, StreamId to) =>
         new(this, consumer, from, to);
 
-    /// <summary>Loads a pending entry whose owner the RDB file names later. Returns false for a duplicate.</summary>
+    /// <summary>
+    /// Loads a pending entry without an owner; an RDB file lists the owners afterwards (<see cref="TryLoadOwner"/>).
+    /// Returns false for a duplicate.
+    /// </summary>
     public bool TryLoadPending(StreamId id, long deliveryTime, long deliveryCount) =>
         _pending.TryAdd(id, new Delivery(deliveryTime, deliveryCount, NoOwner));
 

@@ -90,7 +90,7 @@ internal static class StreamGroupCommands
         if (!isRemoved)
             return;
         context.Keyspace.Notify(EventClass.Stream, "xgroup-destroy"u8, args[2]);
-        // Rerun the commands that are blocked on the group.
+        // Rerun the XREADGROUP commands that are blocked on the group, so that they fail with NOGROUP.
         context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, args[2]);
     }
 

@@ -51,7 +51,7 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
     {
         previous = Sequence > 0 ? this with { Sequence = Sequence - 1 }
             : new StreamId(unchecked(Milliseconds - 1), ulong.MaxValue);
-        return previous != Max; // test the result, because it may alias this id
+        return previous != Max; // test the result: writing it may have overwritten this id
     }
 
     /// <summary>Writes the id as text and returns its length.</summary>

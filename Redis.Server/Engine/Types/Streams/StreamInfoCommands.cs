@@ -75,6 +75,7 @@ internal static class StreamInfoCommands
         if (args.Count == 6 && !context.TryInteger(args[5], out count))
             return;
         RespWriter reply = context.Reply;
+        // Redis 8.8 added the fields about idempotent producers and released (XNACK) entries.
         bool includesNewFields = context.UsesRedis88Replies;
         reply.MapHeader((isFull ? 9 : 10) + (includesNewFields ? 6 : 0));
         reply.Number("length"u8, stream.Count);
@@ -155,7 +156,7 @@ internal static class StreamInfoCommands
     private static void Pending(RespWriter reply, StreamGroup.PendingCursor at, long maxCount, bool showsConsumer)
     {
         reply.BulkString("pending"u8);
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         for (; count < maxCount && at.MoveNext(); count++)
         {
@@ -167,7 +168,7 @@ internal static class StreamInfoCommands
             reply.Integer(at.Current.DeliveryCount);
         }
 
-        reply.EndDeferred(place, '*', count);
+        reply.EndDeferred(headerOffset, '*', count);
     }
 
     private static bool TryFind(CommandContext context, ReadOnlySpan<byte> key, out StreamValue stream)

@@ -87,7 +87,7 @@ internal static class StreamPendingCommands
 
     private static void List(CommandContext context, StreamGroup.PendingCursor at, long idle, long maxCount)
     {
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         while (count < maxCount && at.MoveNext())
         {
@@ -103,7 +103,7 @@ internal static class StreamPendingCommands
             count++;
         }
 
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 
     private static void XClaim(CommandContext context, CommandArgs args)
@@ -125,7 +125,7 @@ internal static class StreamPendingCommands
         }
 
         StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, args[1], group, args[3]);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         for (int i = 5; i < idsEnd; i++)
         {
@@ -145,7 +145,7 @@ internal static class StreamPendingCommands
             count++;
         }
 
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
         if (count > 0 && claim.IsBackdated(context.Now))
             context.Databases.Blocked.OnEntryClaimable(context.Keyspace.Number, args[1]);
     }
@@ -168,11 +168,11 @@ internal static class StreamPendingCommands
         StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, args[1], group, args[3]);
         List<StreamId> claimed = [];
         List<StreamId> deleted = [];
-        StreamGroup.PendingCursor at = group.Pending(start, StreamId.Max);
+        StreamGroup.PendingCursor cursor = group.Pending(start, StreamId.Max);
         for (long attempts = maxCount * AttemptsPerClaim; attempts > 0 && claimed.Count + deleted.Count < maxCount
-            && at.MoveNext(); attempts--)
+            && cursor.MoveNext(); attempts--)
         {
-            StreamId id = at.Current.Id;
+            StreamId id = cursor.Current.Id;
             if (stream!.Contains(id))
             {
                 if (!claim.TryClaim(context, group, consumer, id))
@@ -185,11 +185,11 @@ internal static class StreamPendingCommands
             group.Acknowledge(id);
             context.Effects?.OnPendingEntryDropped(args[1], group, id);
             deleted.Add(id);
-            at = group.Pending(id, StreamId.Max);
+            cursor = group.Pending(id, StreamId.Max);
         }
 
         context.Reply.ArrayHeader(3);
-        context.Reply.StreamId(at.MoveNext() ? at.Current.Id : StreamId.Min);
+        context.Reply.StreamId(cursor.MoveNext() ? cursor.Current.Id : StreamId.Min);
         context.Reply.ArrayHeader(claimed.Count);
         foreach (StreamId id in claimed)
         {

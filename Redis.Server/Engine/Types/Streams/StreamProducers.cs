@@ -2,7 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The idempotency ids of recently added entries, which deduplicate XADD with IDMP. An id is kept for
-/// <see cref="Duration"/> from its entry's timestamp, and at most <see cref="MaxSize"/> per producer.
+/// <see cref="Duration"/> seconds from its entry's timestamp, and each producer keeps at most <see cref="MaxSize"/>
+/// ids.
 /// </summary>
 internal sealed class StreamProducers
 {
@@ -51,7 +52,9 @@ internal sealed class StreamProducers
     public bool IsDefault =>
         (Duration, MaxSize, Added, Duplicates) == (DefaultDuration, DefaultMaxSize, 0, 0) && _records.Count == 0;
 
-    /// <summary>All stored ids by entry id, possibly including expired ones.</summary>
+    /// <summary>
+    /// All stored idempotency ids, keyed by the id of their stream entry, possibly including expired ones.
+    /// </summary>
     public IdTable<IdempotencyRecord> All => _records;
 
     private Dict<Producer> Producers => _producers ??= Index();
@@ -69,7 +72,9 @@ internal sealed class StreamProducers
             Evict(_records.First);
     }
 
-    /// <summary>Finds the entry that a producer added with an id, after discarding expired ids.</summary>
+    /// <summary>
+    /// Finds the stream entry that a producer added with an idempotency id, after discarding expired ids.
+    /// </summary>
     public bool TryFind(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, long now, out StreamId entry)
     {
         while (_records.Count > 0 && IsExpired(_records.IdAt(_records.First), now))
@@ -82,7 +87,9 @@ internal sealed class StreamProducers
         return place >= 0;
     }
 
-    /// <summary>Records the id of the stream's newest entry, evicting the producer's oldest if needed.</summary>
+    /// <summary>
+    /// Records the idempotency id of the stream's newest entry, evicting the producer's oldest if needed.
+    /// </summary>
     public void Add(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
     {
         int index = Producers.IndexOf(producer);
@@ -124,7 +131,9 @@ internal sealed class StreamProducers
     public void Load(long duration, long maxSize, long added, long duplicates) =>
         (Duration, MaxSize, Added, Duplicates) = (duration, maxSize, added, duplicates);
 
-    /// <summary>Stores an id without counting it. Returns false if the entry already has one.</summary>
+    /// <summary>
+    /// Stores an idempotency id without incrementing <see cref="Added"/>. Returns false if the entry already has one.
+    /// </summary>
     public bool TryLoad(StreamId entry, in IdempotencyRecord sent)
     {
         if (!_records.TryAdd(entry, sent))
@@ -160,16 +169,16 @@ internal sealed class StreamProducers
     /// <summary>Discards an id, which must be its producer's oldest.</summary>
     private void Evict(IdPosition place)
     {
-        IdempotencyRecord sent = _records.ValueAt(place);
-        ref Producer producer = ref Producers.Find(sent.Producer);
+        IdempotencyRecord evicted = _records.ValueAt(place);
+        ref Producer producer = ref Producers.Find(evicted.Producer);
         producer.Order.Dequeue();
-        int index = producer.Entries.IndexOf(sent.Id);
+        int index = producer.Entries.IndexOf(evicted.Id);
         if (index >= 0 && producer.Entries.ValueAt(index) == _records.IdAt(place))
             producer.Entries.RemoveAt(index);
         if (producer.Order.Count == 0)
-            Producers.Remove(sent.Producer);
+            Producers.Remove(evicted.Producer);
         _records.RemoveAt(place);
-        AddMemory(-CostOf(sent));
+        AddMemory(-CostOf(evicted));
     }
 
     private void AddMemory(long bytes)

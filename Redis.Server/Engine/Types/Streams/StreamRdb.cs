@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Reads and writes streams in RDB files and DUMP payloads. All of Redis's formats are read. Files get Redis 7.0's
-/// format, and payloads the oldest one that can hold all the state.
+/// Reads and writes streams in RDB files and DUMP payloads. All of Redis's formats are read. Files are written in Redis
+/// 7.0's format, and DUMP payloads in the oldest format that can hold all the state.
 /// </summary>
 internal static class StreamRdb
 {
@@ -16,9 +16,9 @@ internal static class StreamRdb
     public static IEnumerable<bool> Write(StreamValue stream, RdbType type, RdbOutput output)
     {
         output.Length((ulong)stream.NodeCount);
-        for (IdPosition at = stream.Nodes.First; !stream.Nodes.IsNone(at); at = stream.Nodes.Next(at))
+        for (IdPosition node = stream.Nodes.First; !stream.Nodes.IsNone(node); node = stream.Nodes.Next(node))
         {
-            WriteNode(stream.Nodes, at, output);
+            WriteNode(stream.Nodes, node, output);
             yield return true;
         }
 
@@ -34,19 +34,21 @@ internal static class StreamRdb
             WriteLengths(output, group.LastDeliveredId);
             output.Length(unchecked((ulong)group.EntriesRead));
             output.Length((ulong)group.PendingCount);
-            for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+            for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
             {
-                WriteRaw(output, at.Current.Id);
-                output.Int64LittleEndian(at.Current.DeliveryTime);
-                output.Length((ulong)at.Current.DeliveryCount);
+                WriteRaw(output, cursor.Current.Id);
+                output.Int64LittleEndian(cursor.Current.DeliveryTime);
+                output.Length((ulong)cursor.Current.DeliveryCount);
                 yield return true;
             }
 
             List<StreamId> released = group.GetReleased();
-            bool hasPlace = type >= RdbType.StreamListPacks5;
-            bool isAdded = !hasPlace && StreamSupplement.NeedsPlaceholderConsumer(group);
-            output.Length((ulong)(group.Consumers.Count + (isAdded ? 1 : 0)));
-            if (isAdded)
+            // Only the newest format has a section for entries released by XNACK. In older formats they are written as
+            // the entries of the consumer with the empty name, which is added if the group has none.
+            bool storesReleased = type >= RdbType.StreamListPacks5;
+            bool addsPlaceholder = !storesReleased && StreamSupplement.NeedsPlaceholderConsumer(group);
+            output.Length((ulong)(group.Consumers.Count + (addsPlaceholder ? 1 : 0)));
+            if (addsPlaceholder)
                 WritePlaceholderConsumer(released, output);
             foreach (StreamConsumer consumer in group.Consumers)
             {
@@ -54,20 +56,20 @@ internal static class StreamRdb
                 output.Int64LittleEndian(consumer.SeenTime);
                 if (type >= RdbType.StreamListPacks3)
                     output.Int64LittleEndian(consumer.ActiveTime);
-                bool isOwner = !hasPlace && consumer.Name.IsEmpty;
-                output.Length((ulong)(consumer.PendingCount + (isOwner ? released.Count : 0)));
-                for (StreamGroup.PendingCursor at = group.PendingOf(consumer, StreamId.Min,
-                    StreamId.Max); at.MoveNext();)
+                bool ownsReleased = !storesReleased && consumer.Name.IsEmpty;
+                output.Length((ulong)(consumer.PendingCount + (ownsReleased ? released.Count : 0)));
+                for (StreamGroup.PendingCursor cursor = group.PendingOf(consumer, StreamId.Min,
+                    StreamId.Max); cursor.MoveNext();)
                 {
-                    WriteRaw(output, at.Current.Id);
+                    WriteRaw(output, cursor.Current.Id);
                     yield return true;
                 }
 
-                if (isOwner)
+                if (ownsReleased)
                     WriteRaw(output, released);
             }
 
-            if (hasPlace)
+            if (storesReleased)
             {
                 output.Length((ulong)released.Count);
                 WriteRaw(output, released);
@@ -122,8 +124,8 @@ internal static class StreamRdb
     }
 
     /// <summary>
-    /// Reads a stream of the given RDB type. Before <see cref="GroupVersion.Redis88"/>, its producer state is
-    /// discarded.
+    /// Reads a stream of the given RDB type. Until the Raft group has reached <see cref="GroupVersion.Redis88"/>, the
+    /// state of idempotent producers is discarded, as older nodes do not keep it.
     /// </summary>
     public static StreamValue Read(RdbInput input, RdbType type, int groupVersion)
     {

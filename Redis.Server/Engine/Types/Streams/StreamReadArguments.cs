@@ -12,7 +12,9 @@ internal readonly struct StreamReadArguments
 
     public int FirstId => FirstKey + KeyCount;
 
-    /// <summary>The index of the group's name, which the consumer's follows; 0 for XREAD.</summary>
+    /// <summary>
+    /// The argument index of the group's name; the consumer's name is the next argument. 0 for XREAD.
+    /// </summary>
     public int Group { get; private init; }
 
     /// <summary>COUNT: the maximum number of entries per stream.</summary>
@@ -40,14 +42,14 @@ internal readonly struct StreamReadArguments
         read = default;
         long count = 0, deadline = 0;
         int group = 0;
-        bool waits = false, isAcknowledged = false, claims = false;
-        long leastIdle = 0;
+        bool blocks = false, isNoAck = false, claims = false;
+        long minIdle = 0;
         for (int i = 1; i < args.Count; i++)
         {
             int left = args.Count - i - 1;
             if (left > 0 && args.Is(i, "block"u8))
             {
-                waits = true;
+                blocks = true;
                 if (!TimeoutArgument.TryParseMilliseconds(context, args[++i], out deadline))
                     return false;
             }
@@ -66,11 +68,11 @@ internal readonly struct StreamReadArguments
                     KeyCount = left / 2,
                     Group = group,
                     MaxCount = count > 0 ? count : long.MaxValue,
-                    Blocks = waits,
+                    Blocks = blocks,
                     Deadline = deadline,
-                    IsNoAck = isAcknowledged,
+                    IsNoAck = isNoAck,
                     Claims = claims,
-                    MinIdle = leastIdle,
+                    MinIdle = minIdle,
                 };
                 return left % 2 == 0 || Fail(context, isGroup
                     ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."u8
@@ -96,13 +98,13 @@ internal readonly struct StreamReadArguments
                 }
 
                 claims = true;
-                if (!context.TryInteger(args[++i], long.MinValue, long.MaxValue, out leastIdle,
+                if (!context.TryInteger(args[++i], long.MinValue, long.MaxValue, out minIdle,
                     "ERR min-idle-time is not an integer or out of range"u8))
                 {
                     return false;
                 }
 
-                if (leastIdle < 0)
+                if (minIdle < 0)
                     return Fail(context, "ERR min-idle-time must be a positive integer"u8);
             }
             else if (args.Is(i, "noack"u8))
@@ -113,7 +115,7 @@ internal readonly struct StreamReadArguments
                         "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead."u8);
                 }
 
-                isAcknowledged = true;
+                isNoAck = true;
             }
             else
             {
@@ -124,7 +126,9 @@ internal readonly struct StreamReadArguments
         return Fail(context, Errors.Syntax);
     }
 
-    /// <summary>Extracts the stream keys, allowing for a group or consumer that is named STREAMS.</summary>
+    /// <summary>
+    /// Extracts the stream keys, without mistaking a group or consumer named "STREAMS" for the keyword.
+    /// </summary>
     public static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
         int first = IndexOfOption(args, "streams"u8) + 1;

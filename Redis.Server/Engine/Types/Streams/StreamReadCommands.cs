@@ -36,7 +36,7 @@ internal static class StreamReadCommands
         }
 
         RespWriter reply = context.Reply;
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         for (int i = 0; i < read.KeyCount; i++)
         {
@@ -44,16 +44,16 @@ internal static class StreamReadCommands
             if (stream is null || after[i] >= stream.LastId)
                 continue;
             after[i].TryNext(out StreamId first);
-            StreamCursor at = stream.Range(first, StreamId.Max);
-            if (!at.MoveNext())
+            StreamCursor cursor = stream.Range(first, StreamId.Max);
+            if (!cursor.MoveNext())
                 continue;
             BeginKey(reply, args[read.FirstKey + i]);
-            reply.EntriesFrom(ref at, read.MaxCount);
+            reply.EntriesFrom(ref cursor, read.MaxCount);
             count++;
         }
 
         if (count > 0)
-            EndKeys(reply, place, count);
+            EndKeys(reply, headerOffset, count);
         else
             Wait(context, args, read, after);
     }
@@ -109,7 +109,7 @@ internal static class StreamReadCommands
                 return;
         }
 
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         for (int i = 0; i < read.KeyCount; i++)
         {
@@ -130,7 +130,7 @@ internal static class StreamReadCommands
         }
 
         if (count > 0)
-            EndKeys(context.Reply, place, count);
+            EndKeys(context.Reply, headerOffset, count);
         else
             Wait(context, args, read, []);
     }

@@ -14,7 +14,8 @@ internal enum StreamReferences
 }
 
 /// <summary>
-/// Deletes entries according to a <see cref="StreamReferences"/> policy, and records the effects for Redis replicas.
+/// Deletes entries according to a <see cref="StreamReferences"/> policy, and records the changes so that they can be
+/// propagated to external Redis replicas.
 /// </summary>
 internal static class StreamDeletion
 {

@@ -42,7 +42,7 @@ internal static class StreamReplies
     /// <summary>As <see cref="Entries"/>, beginning with the entry that the cursor is at.</summary>
     public static void EntriesFrom(this RespWriter reply, ref StreamCursor at, long maxCount)
     {
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         do
         {
@@ -50,7 +50,7 @@ internal static class StreamReplies
             count++;
         }
         while (count < maxCount && at.MoveNext());
-        reply.EndDeferred(place, '*', count);
+        reply.EndDeferred(headerOffset, '*', count);
     }
 
     /// <summary>Writes the NOGROUP error for a missing key or group.</summary>

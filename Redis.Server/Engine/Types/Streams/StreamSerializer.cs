@@ -27,6 +27,7 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     protected override void Digest(StreamValue value, RedisDigest digest)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        // 6 is Redis's type number for a stream (OBJ_STREAM).
         digest.Append(6);
         for (StreamCursor at = value.Range(StreamId.Min, StreamId.Max); at.MoveNext();)
         {
@@ -46,9 +47,9 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     {
         ValueCommands.Delete(key, output);
         StreamId from = StreamId.Min;
-        StreamId[] gone = PendingWithoutEntry(stream);
+        StreamId[] placeholders = PendingWithoutEntry(stream);
         int added = 0;
-        while (WriteEntries(key, stream, ref from, gone, ref added, output))
+        while (WriteEntries(key, stream, ref from, placeholders, ref added, output))
             yield return true;
 
         foreach (StreamGroup group in stream.Groups)
@@ -71,15 +72,15 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
                 output.BulkString(consumer.Name);
             }
 
-            for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+            for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
             {
-                WritePending(key, group, at.Current, output);
+                WritePending(key, group, cursor.Current, output);
                 if (output.Length >= ValueCommands.PieceBytes)
                     yield return true;
             }
         }
 
-        foreach (StreamId id in gone)
+        foreach (StreamId id in placeholders)
         {
             output.ArrayHeader(3);
             output.BulkString("XDEL"u8);
@@ -100,18 +101,18 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     }
 
     /// <summary>
-    /// Finds the ids that are pending although their entries were trimmed or deleted. Only an existing entry can be
-    /// made pending, so these are added as temporary placeholders.
+    /// Finds the ids that are pending although their entries were trimmed or deleted. XCLAIM can make only an existing
+    /// entry pending, so each of these ids is added as an empty placeholder entry, claimed, and deleted again.
     /// </summary>
     private static StreamId[] PendingWithoutEntry(StreamValue stream)
     {
         SortedSet<StreamId> gone = [];
         foreach (StreamGroup group in stream.EntriesAdded == stream.Count ? [] : stream.Groups)
         {
-            for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+            for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
             {
-                if (!stream.Contains(at.Current.Id))
-                    gone.Add(at.Current.Id);
+                if (!stream.Contains(cursor.Current.Id))
+                    gone.Add(cursor.Current.Id);
             }
         }
 
@@ -122,9 +123,9 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     private static bool WriteEntries(
         byte[] key, StreamValue stream, ref StreamId from, StreamId[] placeholders, ref int added, RespWriter output)
     {
-        for (StreamCursor at = stream.Range(from, StreamId.Max); at.MoveNext();)
+        for (StreamCursor cursor = stream.Range(from, StreamId.Max); cursor.MoveNext();)
         {
-            while (added < placeholders.Length && placeholders[added] < at.Id
+            while (added < placeholders.Length && placeholders[added] < cursor.Id
                 && output.Length < ValueCommands.PieceBytes)
             {
                 WriteEmpty(key, placeholders[added++], output);
@@ -132,21 +133,21 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
 
             if (output.Length >= ValueCommands.PieceBytes)
             {
-                from = at.Id;
+                from = cursor.Id;
                 return true;
             }
 
-            output.ArrayHeader(3 + (2 * at.FieldCount));
+            output.ArrayHeader(3 + (2 * cursor.FieldCount));
             output.BulkString("XADD"u8);
             output.BulkString(key);
-            output.StreamId(at.Id);
-            while (at.MoveNextField())
+            output.StreamId(cursor.Id);
+            while (cursor.MoveNextField())
             {
-                output.BulkString(at.Field);
-                output.BulkString(at.Value);
+                output.BulkString(cursor.Field);
+                output.BulkString(cursor.Value);
             }
 
-            from = at.Id.TryNext(out StreamId next) ? next : StreamId.Max;
+            from = cursor.Id.TryNext(out StreamId next) ? next : StreamId.Max;
         }
 
         while (added < placeholders.Length && output.Length < ValueCommands.PieceBytes)

@@ -57,15 +57,16 @@ internal struct StreamTrimArguments
             return false;
         }
 
-        // A Redis master propagates an exact trim ("=") whose threshold already reflects the limit.
-        bool isDone = context.IsFromSource && !_isApproximate;
-        if (_hasLimit && !_isApproximate && !isDone)
+        // An upstream Redis master rewrites an approximate trim as an exact one ("="), but leaves LIMIT in the command.
+        // The rewritten threshold already reflects that limit, so LIMIT is accepted and ignored.
+        bool ignoresLimit = context.IsFromSource && !_isApproximate;
+        if (_hasLimit && !_isApproximate && !ignoresLimit)
         {
             context.Reply.Error("ERR syntax error, LIMIT cannot be used without the special ~ option"u8);
             return false;
         }
 
-        long limit = isDone ? 0 : _hasLimit || !_isApproximate ? _limit : DefaultLimit(context.Options);
+        long limit = ignoresLimit ? 0 : _hasLimit || !_isApproximate ? _limit : DefaultLimit(context.Options);
         rule = (_isById ? StreamTrim.ById(_minId, _isApproximate, limit)
             : StreamTrim.ByLength(_length, _isApproximate, limit)) with
         { References = _references };

@@ -4,7 +4,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// A stream and its consumer groups. Entries are ordered by id and packed into nodes exactly as in Redis, so that the
-/// same history gives the same DUMP payload. Unlike other collections, a stream is not deleted when it becomes empty.
+/// same commands produce the same DUMP payload. Unlike other collections, a stream is not deleted when it becomes
+/// empty.
 /// </summary>
 internal sealed class StreamValue : RedisObject
 {
@@ -54,7 +55,7 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The id of the first entry; 0-0 when there is none.</summary>
     public StreamId FirstId { get; private set; }
 
-    /// <summary>The highest id so far: the next entry's is higher.</summary>
+    /// <summary>The highest id so far. A new entry must have a higher id.</summary>
     public StreamId LastId { get; set; }
 
     /// <summary>The highest id of a deleted entry; trimming does not count.</summary>
@@ -134,13 +135,13 @@ internal sealed class StreamValue : RedisObject
 
     private bool Remove(StreamId id)
     {
-        StreamCursor at = Range(id, id);
-        if (!at.MoveNext())
+        StreamCursor cursor = Range(id, id);
+        if (!cursor.MoveNext())
             return false;
-        if (_nodes.ValueAt(at.Node).Entries == 1)
-            RemoveNode(at.Node);
+        if (_nodes.ValueAt(cursor.Node).Entries == 1)
+            RemoveNode(cursor.Node);
         else
-            DeleteWithin(at.Node, at.Position);
+            DeleteWithin(cursor.Node, cursor.Position);
         _count--;
         if (id == FirstId)
             UpdateFirstId();
@@ -168,12 +169,12 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The entries that are new to a group.</summary>
     public StreamCursor UndeliveredTo(StreamGroup group)
     {
-        StreamMark reached = group.LastDeliveredMark;
+        StreamMark mark = group.LastDeliveredMark;
         if (!group.LastDeliveredId.TryNext(out StreamId first))
             return Range(StreamId.Max, StreamId.Min);
-        return reached.Id == group.LastDeliveredId && reached.Removals == _removals
-            && _nodes.IsAt(reached.Place, reached.Node)
-            ? new StreamCursor(_nodes, first, reached) : Range(first, StreamId.Max);
+        return mark.Id == group.LastDeliveredId && mark.Removals == _removals
+            && _nodes.IsAt(mark.Place, mark.Node)
+            ? new StreamCursor(_nodes, first, mark) : Range(first, StreamId.Max);
     }
 
     /// <summary>Skips the fields of a cursor's current entry and returns a mark for it.</summary>
@@ -216,8 +217,8 @@ internal sealed class StreamValue : RedisObject
             return 0;
         if (id == LastId || (_count == 0 && id < LastId))
             return EntriesAdded;
-        bool isWhole = MaxDeletedId == StreamId.Min || MaxDeletedId < FirstId;
-        return id > LastId || !isWhole || id > FirstId ? StreamGroup.UnknownCount
+        bool hasNoGaps = MaxDeletedId == StreamId.Min || MaxDeletedId < FirstId;
+        return id > LastId || !hasNoGaps || id > FirstId ? StreamGroup.UnknownCount
             : id == FirstId ? EntriesAdded - _count + 1
             : EntriesAdded - _count;
     }
@@ -278,16 +279,16 @@ internal sealed class StreamValue : RedisObject
     private int AddEntries(ref Digest digest, StreamId first, int count, out StreamId? next)
     {
         long bytes = 0;
-        StreamCursor at = Range(first, StreamId.Max);
-        for (; count > 0 && at.MoveNext(); count--)
+        StreamCursor cursor = Range(first, StreamId.Max);
+        for (; count > 0 && cursor.MoveNext(); count--)
         {
-            Add(ref digest, at.Id);
-            digest.Add(at.FieldCount);
-            while (at.MoveNextField())
-                bytes += (long)digest.Add(at.Field) + digest.Add(at.Value) + Digest.ItemCost;
+            Add(ref digest, cursor.Id);
+            digest.Add(cursor.FieldCount);
+            while (cursor.MoveNextField())
+                bytes += (long)digest.Add(cursor.Field) + digest.Add(cursor.Value) + Digest.ItemCost;
         }
 
-        next = count == 0 && at.Id.TryNext(out StreamId following) ? following : null;
+        next = count == 0 && cursor.Id.TryNext(out StreamId following) ? following : null;
         return int.CreateSaturating(bytes);
     }
 
@@ -328,12 +329,12 @@ internal sealed class StreamValue : RedisObject
             digest.Add(consumer.ActiveTime);
         }
 
-        for (StreamGroup.PendingCursor at = group.Pending(StreamId.Min, StreamId.Max); at.MoveNext();)
+        for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
         {
-            Add(ref digest, at.Current.Id);
-            digest.Add(at.Current.ConsumerName);
-            digest.Add(at.Current.DeliveryTime);
-            digest.Add(at.Current.DeliveryCount);
+            Add(ref digest, cursor.Current.Id);
+            digest.Add(cursor.Current.ConsumerName);
+            digest.Add(cursor.Current.DeliveryTime);
+            digest.Add(cursor.Current.DeliveryCount);
         }
     }
 
@@ -363,18 +364,18 @@ internal sealed class StreamValue : RedisObject
             pack = _blocks.Begin(pairs.TotalLength, _nodeBytes);
         }
 
-        StreamNode begun = StreamNode.Begin(pairs, _nodes.Generation, pack);
-        _nodeBytes += begun.MemoryBytes;
-        _nodes.TryAdd(id, begun);
+        StreamNode node = StreamNode.Begin(pairs, _nodes.Generation, pack);
+        _nodeBytes += node.MemoryBytes;
+        _nodes.TryAdd(id, node);
     }
 
     private void RemoveNode(IdPosition place)
     {
         StreamId id = _nodes.IdAt(place);
-        StreamNode gone = _nodes.ValueAt(place);
-        _nodeBytes -= gone.MemoryBytes;
+        StreamNode removed = _nodes.ValueAt(place);
+        _nodeBytes -= removed.MemoryBytes;
         _nodes.RemoveAt(place);
-        _nodeBytes += _blocks.Remove(id, gone, _nodeBytes);
+        _nodeBytes += _blocks.Remove(id, removed, _nodeBytes);
         _removals++;
     }
 
@@ -399,10 +400,10 @@ internal sealed class StreamValue : RedisObject
                 break;
             if (CanTrimNode(_nodes.First, entries, rule))
             {
-                for (StreamCursor at = Range(StreamId.Min, StreamId.Max); removed is not null && at.MoveNext()
-                    && at.Node == _nodes.First;)
+                for (StreamCursor cursor = Range(StreamId.Min, StreamId.Max); removed is not null && cursor.MoveNext()
+                    && cursor.Node == _nodes.First;)
                 {
-                    removed.Add(at.Id);
+                    removed.Add(cursor.Id);
                 }
 
                 RemoveNode(_nodes.First);
@@ -433,12 +434,12 @@ internal sealed class StreamValue : RedisObject
                 break;
 
             int done = removed.Count;
-            for (StreamCursor at = Range(id, StreamId.Max); at.MoveNext() && at.Node == node;)
+            for (StreamCursor cursor = Range(id, StreamId.Max); cursor.MoveNext() && cursor.Node == node;)
             {
-                if (rule.MaxLength >= 0 ? _count - (removed.Count - done) <= rule.MaxLength : at.Id >= rule.MinId)
+                if (rule.MaxLength >= 0 ? _count - (removed.Count - done) <= rule.MaxLength : cursor.Id >= rule.MinId)
                     break;
-                if (IsAcknowledged(at.Id))
-                    removed.Add(at.Id);
+                if (IsAcknowledged(cursor.Id))
+                    removed.Add(cursor.Id);
             }
 
             for (int i = done; i < removed.Count; i++)

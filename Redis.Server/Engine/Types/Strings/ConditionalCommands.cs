@@ -43,8 +43,8 @@ internal static class ConditionalCommands
             return;
         }
 
-        long at = 0;
-        if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "msetex", out at))
+        long expiresAt = 0;
+        if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "msetex", out expiresAt))
             return;
         for (int i = first; i < end; i += 2)
         {
@@ -59,7 +59,7 @@ internal static class ConditionalCommands
             context.Keyspace.SetString(args[i], args[i + 1], options.KeepExpiry);
             if (options.Expiry.IsSpecified)
             {
-                context.Keyspace.SetExpiry(args[i], at);
+                context.Keyspace.SetExpiry(args[i], expiresAt);
                 context.Keyspace.Notify(EventClass.Generic, "expire"u8, args[i]);
             }
 

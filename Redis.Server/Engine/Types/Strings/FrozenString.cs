@@ -1,12 +1,15 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A copy-on-write view of a long string for a snapshot. It shares the live buffer and saves a piece just before that
-/// is modified, so a write copies only the pieces that it touches.
+/// A copy-on-write view of a long string for a snapshot. It shares the key's live buffer, which it divides into pieces
+/// of 64 KiB. Just before a write modifies a piece that the snapshot has not yet taken, that piece is copied.
 /// </summary>
 internal sealed class FrozenString(byte[] bytes, int length)
 {
-    /// <summary>Longer strings are written in pieces, and are never overwritten by another value.</summary>
+    /// <summary>
+    /// Only strings longer than this get such a view. SET never reuses their buffer for another value, because a view
+    /// may share it.
+    /// </summary>
     public const int MinLength = 256 * 1024;
 
     private const int PieceLength = 64 * 1024;
@@ -22,7 +25,9 @@ internal sealed class FrozenString(byte[] bytes, int length)
     /// <summary>Whether this view shares the given buffer.</summary>
     public bool IsIn(Span<byte> buffer) => bytes.AsSpan() == buffer;
 
-    /// <summary>Saves the unwritten pieces in a range that is about to be modified.</summary>
+    /// <summary>
+    /// Copies the pieces of a range that is about to be modified, unless they are already taken or copied.
+    /// </summary>
     public void Save(int start, int count)
     {
         int last = Math.Min(start + count, length) - 1;

@@ -24,7 +24,7 @@ internal static class IncrementCommand
     private static void AddInteger(CommandContext context, ReadOnlySpan<byte> key, in IncrementOptions options)
     {
         if (!options.TryBounds(context, out long lowest, out long highest)
-            || !options.TryGetExpiry(context, out long at)
+            || !options.TryGetExpiry(context, out long expiresAt)
             || !context.TryWriteString(key, out RedisValue old, out int entry))
         {
             return;
@@ -52,14 +52,14 @@ internal static class IncrementCommand
             return;
         }
 
-        Store(context, key, entry, RedisValue.FromInteger((long)result), "incrby"u8, options, at);
+        Store(context, key, entry, RedisValue.FromInteger((long)result), "incrby"u8, options, expiresAt);
         ReplyIntegers(context, (long)result, (long)applied);
     }
 
     private static void AddFloat(CommandContext context, ReadOnlySpan<byte> key, in IncrementOptions options)
     {
         if (!options.TryBounds(context, out LongDouble lowest, out LongDouble highest)
-            || !options.TryGetExpiry(context, out long at)
+            || !options.TryGetExpiry(context, out long expiresAt)
             || !context.TryWriteString(key, out RedisValue old, out int entry))
         {
             return;
@@ -97,7 +97,7 @@ internal static class IncrementCommand
         }
 
         Store(context, key, entry, RedisValue.FromBytes(Encoding.ASCII.GetBytes(result.ToString())), "incrbyfloat"u8,
-            options, at);
+            options, expiresAt);
         ReplyFloats(context, result, applied);
     }
 

@@ -129,7 +129,7 @@ internal static class LongestCommonSubsequence
     {
         reply.MapHeader(2);
         reply.BulkString("matches"u8);
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0, length = 0, startA = 0, startB = 0;
         for (int i = a.Length, j = b.Length; i > 0 && j > 0;)
         {
@@ -152,7 +152,7 @@ internal static class LongestCommonSubsequence
             length = 0;
         }
 
-        reply.EndDeferred(place, '*', count);
+        reply.EndDeferred(headerOffset, '*', count);
         reply.BulkString("len"u8);
         reply.Integer(table[^1]);
     }

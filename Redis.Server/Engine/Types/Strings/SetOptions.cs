@@ -13,7 +13,7 @@ internal ref struct SetOptions
     {
         Set,
 
-        /// <summary>SET at a group version that supports IFEQ and the other conditions.</summary>
+        /// <summary>SET, once all nodes of the Raft group support IFEQ and the other conditions.</summary>
         SetIf,
         GetEx,
         MSetEx,

@@ -58,8 +58,8 @@ internal static class StringCommands
             return;
         }
 
-        long at = 0;
-        if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "set", out at))
+        long expiresAt = 0;
+        if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "set", out expiresAt))
             return;
         RedisValue old = context.Keyspace.FindForWrite(key);
         if (options.ReturnOld)
@@ -80,7 +80,7 @@ internal static class StringCommands
 
         SetAndNotify(context, key, args[2], options.KeepExpiry);
         if (options.Expiry.IsSpecified)
-            Expire(context, key, at);
+            Expire(context, key, expiresAt);
         if (!options.ReturnOld)
             context.Reply.Ok();
     }
@@ -110,20 +110,20 @@ internal static class StringCommands
 
         if (!TryFindForGetAndSet(context, key, out RedisValue value))
             return;
-        long at = 0;
-        if (!value.IsNone && options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "getex", out at))
+        long expiresAt = 0;
+        if (!value.IsNone && options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "getex", out expiresAt))
             return;
         Reply(context, value);
         if (value.IsNone)
             return;
-        if (options.Expiry.IsSpecified && options.Expiry.IsAbsolute && at <= context.Horizon)
+        if (options.Expiry.IsSpecified && options.Expiry.IsAbsolute && expiresAt <= context.Horizon)
         {
             context.Keyspace.Remove(key);
             context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
         }
         else if (options.Expiry.IsSpecified)
         {
-            Expire(context, key, at);
+            Expire(context, key, expiresAt);
             context.Keyspace.SignalModified(key);
         }
         else if (options.Persist && context.Keyspace.ClearExpiry(key))
@@ -229,10 +229,10 @@ internal static class StringCommands
 
     private static void SetWithExpiry(CommandContext context, CommandArgs args, string command, ExpiryArgument expiry)
     {
-        if (!expiry.TryGetTime(context, command, out long at))
+        if (!expiry.TryGetTime(context, command, out long expiresAt))
             return;
         SetAndNotify(context, args[1], args[3]);
-        Expire(context, args[1], at);
+        Expire(context, args[1], expiresAt);
         context.Reply.Ok();
     }
 
