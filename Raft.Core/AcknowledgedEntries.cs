@@ -8,7 +8,7 @@ internal sealed class AcknowledgedEntries
 {
     private readonly Dictionary<(int Id, long StoreId), EntryId> _entries = [];
 
-    public EntryId Of(Member member) => _entries.GetValueOrDefault((member.Id, member.StoreId));
+    public EntryId LastAcknowledgedBy(Member member) => _entries.GetValueOrDefault((member.Id, member.StoreId));
 
     /// <summary>Records the voters' acknowledgements, up to the commit index, when this leader steps down.</summary>
     public void Record(IEnumerable<Peer> peers, EntryId committed)

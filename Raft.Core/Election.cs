@@ -17,7 +17,7 @@ internal sealed class Election
     /// When the connection to the leader closes, followers start a pre-vote at a random time within this fraction of
     /// the election timeout.
     /// </summary>
-    private const double HintFraction = 0.03;
+    private const double SuspicionFraction = 0.03;
 
     private readonly RaftState _state;
     private readonly Dictionary<int, bool> _votes = [];
@@ -77,7 +77,7 @@ internal sealed class Election
         {
             _state.LeaderSuspected = true;
             _retryFraction = RetryFraction;
-            RetryWithin(HintFraction);
+            RetryWithin(SuspicionFraction);
         }
     }
 

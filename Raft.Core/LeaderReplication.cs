@@ -268,13 +268,13 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     private bool CanSendEntries(Peer peer) => peer.State switch
     {
         PeerState.Probe => !peer.IsProbeSent,
-        PeerState.Replicate => peer.Next <= EndFor(peer) && peer.InFlight < state.Options.MaxAppendsInFlight
+        PeerState.Replicate => peer.Next <= LastSendableIndex(peer) && peer.InFlight < state.Options.MaxAppendsInFlight
             && HasEnoughToBatch(peer),
         _ => false,
     };
 
     /// <summary>The last index that may be sent to the peer now.</summary>
-    private long EndFor(Peer peer)
+    private long LastSendableIndex(Peer peer)
     {
         if (!peer.IsWitness)
             return state.Log.Last.Index;

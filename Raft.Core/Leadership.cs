@@ -12,7 +12,7 @@ internal sealed class Leadership
 
     private readonly TimeSpan[] _roundBegan = new TimeSpan[RememberedRounds];
     private readonly List<Peer> _peers = [];
-    private long[] _reached = [];
+    private long[] _quorumValues = [];
     private long _broadcastRound;
     private bool _isVoter;
     private MemberVote _ownVoteKind;
@@ -59,11 +59,11 @@ internal sealed class Leadership
     public HashSet<int> Demoted { get; } = [];
 
     /// <summary>Whether this server is the only voter, and so is a majority by itself.</summary>
-    public bool IsSoleVoter => _isVoter && _reached.Length == 1;
+    public bool IsSoleVoter => _isVoter && _quorumValues.Length == 1;
 
     /// <summary>Whether this server and another one are a majority.</summary>
     public bool IsMajorityWith(Peer peer) =>
-        _isVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_reached.Length) <= 2;
+        _isVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_quorumValues.Length) <= 2;
 
     /// <summary>
     /// Returns the last index sent to any voter. Syncing the leader's log beyond that index cannot advance the commit
@@ -121,14 +121,14 @@ internal sealed class Leadership
         // A leader that is being removed keeps leading but does not count itself (thesis, section 4.2.2).
         Member? self = configuration.Find(state.NodeId);
         _isVoter = self is { IsVoter: true };
-        _reached = new long[voters];
+        _quorumValues = new long[voters];
         _ownVoteKind = self?.Vote ?? MemberVote.Always;
         _isJoint = configuration.IsJoint;
     }
 
     private void Add(Member member, RaftState state)
     {
-        Peer peer = new(member, state.Log.Last.Index + 1, state.Now, state.AcknowledgedEntries.Of(member));
+        Peer peer = new(member, state.Log.Last.Index + 1, state.Now, state.AcknowledgedEntries.LastAcknowledgedBy(member));
         if (state.Disconnected.Contains(member.Id))
             peer.Disconnect();
 
@@ -227,15 +227,15 @@ internal sealed class Leadership
     {
         int count = 0;
         if (_isVoter && _ownVoteKind != excluded)
-            _reached[count++] = own;
+            _quorumValues[count++] = own;
 
         foreach (Peer peer in _peers)
         {
             if (peer.IsVoter && peer.Vote != excluded)
-                _reached[count++] = reached(peer);
+                _quorumValues[count++] = reached(peer);
         }
 
-        Check.That(count == _reached.Length || _isJoint, "every voter is counted once");
-        return Quorum.Agreed(_reached.AsSpan(0, count));
+        Check.That(count == _quorumValues.Length || _isJoint, "every voter is counted once");
+        return Quorum.Agreed(_quorumValues.AsSpan(0, count));
     }
 }

@@ -172,7 +172,7 @@ public sealed class RaftServer
     internal RaftState State => _state;
 
     /// <summary>Returns a copy of the server's state for monitoring.</summary>
-    public RaftStatus Status() => StatusReport.Of(_state, _transfer.IsInProgress);
+    public RaftStatus Status() => StatusReport.Create(_state, _transfer.IsInProgress);
 
     /// <summary>
     /// Returns the configuration in effect at an index, to store with a snapshot taken at that index.

@@ -7,7 +7,7 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
     /// The heartbeat round number of the latest query for the peer's offset. Only a reply that echoes this number or a
     /// higher one carries the current offset.
     /// </summary>
-    private long _askedRound;
+    private long _queryRound;
 
     public RaftSnapshot Snapshot { get; } = snapshot;
 
@@ -28,10 +28,10 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
     /// <summary>
     /// Whether the peer has reported the offset to continue from. Until then only heartbeats are sent.
     /// </summary>
-    public bool IsOpen { get; private set; }
+    public bool IsOffsetKnown { get; private set; }
 
     /// <summary>When the peer last made progress or was last asked for its offset.</summary>
-    public TimeSpan Progressed { get; private set; } = now;
+    public TimeSpan LastProgressAt { get; private set; } = now;
 
     /// <summary>The round of the last chunk sent.</summary>
     public long SentRound { get; private set; }
@@ -44,13 +44,13 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
 
     /// <summary>Pauses a stalled transfer until the peer reports its offset, since chunks may have been lost.</summary>
     /// <param name="round">The round of the query, which is later than that of any chunk.</param>
-    public void Close(long round)
+    public void PauseUntilOffsetKnown(long round)
     {
-        IsOpen = false;
-        _askedRound = round;
+        IsOffsetKnown = false;
+        _queryRound = round;
     }
 
-    public void Asked(TimeSpan time) => Progressed = time;
+    public void OnOffsetQueried(TimeSpan time) => LastProgressAt = time;
 
     /// <summary>
     /// Records the peer's offset. A lower offset than before is a stale reply while chunks are flowing, but it is
@@ -59,15 +59,15 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
     public void Acknowledge(long received, long round, TimeSpan time)
     {
         Check.That(received <= Id.Size, "a peer receives no more than was sent");
-        if (!IsOpen && round >= _askedRound)
+        if (!IsOffsetKnown && round >= _queryRound)
         {
-            IsOpen = true;
-            Progressed = time;
+            IsOffsetKnown = true;
+            LastProgressAt = time;
             Received = Sent = received;
         }
         else if (received > Received)
         {
-            Progressed = time;
+            LastProgressAt = time;
             Received = received;
             Sent = Math.Max(Sent, received);
         }

@@ -24,16 +24,16 @@ internal sealed class SnapshotSender(RaftState state)
     public void Periodic(Peer peer)
     {
         SnapshotProgress progress = peer.Snapshot!;
-        if (state.Now - progress.Progressed >= state.Options.HeartbeatInterval)
+        if (state.Now - progress.LastProgressAt >= state.Options.HeartbeatInterval)
         {
             Leadership leadership = state.Leadership!;
-            if (progress.IsOpen)
+            if (progress.IsOffsetKnown)
             {
-                progress.Close(
+                progress.PauseUntilOffsetKnown(
                     progress.SentRound == leadership.Round ? leadership.MarkRound(state.Now) : leadership.Round);
             }
 
-            progress.Asked(state.Now);
+            progress.OnOffsetQueried(state.Now);
             SendHeartbeat(peer);
         }
     }
@@ -47,7 +47,7 @@ internal sealed class SnapshotSender(RaftState state)
             peer.Window.Bytes, (long)state.Options.MaxSnapshotChunksInFlight * state.Options.MaxSnapshotChunkBytes);
         int size = (int)Math.Min(window, state.Options.MaxSnapshotChunkBytes);
         bool sent = false;
-        while (progress.IsOpen && progress.Sent < progress.Id.Size && progress.Sent - progress.Received < window)
+        while (progress.IsOffsetKnown && progress.Sent < progress.Id.Size && progress.Sent - progress.Received < window)
         {
             ReadOnlyMemory<byte> chunk = state.Callbacks.ReadSnapshot(progress.Id, progress.Sent, size);
             if (chunk.IsEmpty)

@@ -3,11 +3,11 @@ namespace Raft.Core;
 /// <summary>Builds a <see cref="RaftStatus"/> without changing the server's state.</summary>
 internal static class StatusReport
 {
-    public static RaftStatus Of(RaftState state, bool isTransferring)
+    public static RaftStatus Create(RaftState state, bool isTransferring)
     {
         List<PeerStatus> peers = [];
         foreach (Peer peer in state.Leadership?.Peers ?? [])
-            peers.Add(Of(state, peer));
+            peers.Add(Create(state, peer));
 
         bool follows = state.Role == RaftRole.Follower && state.Leader != 0;
         return new RaftStatus(
@@ -28,7 +28,7 @@ internal static class StatusReport
         { HasForgotten = state.LostEntry != EntryId.None, Forgotten = state.LastLostEntry };
     }
 
-    private static PeerStatus Of(RaftState state, Peer peer) => new(
+    private static PeerStatus Create(RaftState state, Peer peer) => new(
         peer.Id,
         peer.IsVoter,
         state.Configuration.Find(peer.Id)!.Address,

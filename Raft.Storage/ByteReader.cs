@@ -37,13 +37,13 @@ internal ref struct ByteReader
     public long Long() => BinaryPrimitives.ReadInt64LittleEndian(_span[Advance(8)..]);
 
     /// <summary>Reads an optional trailing field that newer versions add; 0 if the frame ends before it.</summary>
-    public long LongIfAny() => _span.Length - _position >= sizeof(long) ? Long() : 0;
+    public long OptionalLong() => _span.Length - _position >= sizeof(long) ? Long() : 0;
 
     /// <summary>
     /// Peeks at an optional field <paramref name="distance"/> bytes ahead without advancing; 0 if the frame ends before
     /// it.
     /// </summary>
-    public readonly long LongBehind(int distance) => _span.Length - _position - distance >= sizeof(long)
+    public readonly long PeekLongAt(int distance) => _span.Length - _position - distance >= sizeof(long)
         ? BinaryPrimitives.ReadInt64LittleEndian(_span[(_position + distance)..]) : 0;
 
     public EntryId Id() => new(Long(), Long());

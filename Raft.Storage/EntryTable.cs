@@ -70,7 +70,7 @@ internal sealed class EntryTable
         chunk.Entries ??= _spareEntries.TryPop(out LogEntry[]? spare) ? spare : new LogEntry[ChunkSize];
         chunk.Entries[Slot(entry.Index)] = entry;
         PayloadBlock.Retain(entry.Payload);
-        Count(chunk, 1, entry.Payload.Length);
+        AddToCacheTotals(chunk, 1, entry.Payload.Length);
     }
 
     /// <summary>Adds the next entry to the index only, during recovery. The cache must be empty.</summary>
@@ -214,12 +214,12 @@ internal sealed class EntryTable
     private void Drop(long index, Chunk chunk)
     {
         ref LogEntry entry = ref chunk.Entries![Slot(index)];
-        Count(chunk, -1, -entry.Payload.Length);
+        AddToCacheTotals(chunk, -1, -entry.Payload.Length);
         PayloadBlock.Release(entry.Payload);
         entry = default;
     }
 
-    private void Count(Chunk chunk, int entries, int payload)
+    private void AddToCacheTotals(Chunk chunk, int entries, int payload)
     {
         int bytes = payload + (entries * EntryOverhead);
         chunk.CacheEntries += entries;

@@ -19,7 +19,7 @@ internal sealed class FreeSpaceTracker
     private long _refreshedAt;
 
     // The value of _grown at which the disk would be full.
-    private long _end;
+    private long _fullAt;
 
     public FreeSpaceTracker(DataDirectory directory, RaftLogOptions options)
     {
@@ -30,7 +30,7 @@ internal sealed class FreeSpaceTracker
     }
 
     /// <summary>Estimated free bytes, or <see cref="long.MaxValue"/> if unknown. Readable from any thread.</summary>
-    public long Free => Volatile.Read(ref _end) is var end && end == long.MaxValue
+    public long Free => Volatile.Read(ref _fullAt) is var end && end == long.MaxValue
         ? end : Math.Max(0, end - Volatile.Read(ref _grown));
 
     /// <summary>Whether free space is too low for preallocated and spare files. Readable from any thread.</summary>
@@ -41,7 +41,7 @@ internal sealed class FreeSpaceTracker
     {
         long grown = Volatile.Read(ref _grown);
         long free = _directory.Disk.FreeBytes(_directory.Path);
-        Volatile.Write(ref _end, free > long.MaxValue - grown ? long.MaxValue : free + grown);
+        Volatile.Write(ref _fullAt, free > long.MaxValue - grown ? long.MaxValue : free + grown);
     }
 
     /// <summary>Accounts for a file that is about to grow. Called on the syncer's thread.</summary>

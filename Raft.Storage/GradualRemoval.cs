@@ -16,9 +16,9 @@ internal sealed class GradualRemoval
     /// <summary>Bytes freed per step.</summary>
     public const long Step = 4 * 1024 * 1024;
 
-    private readonly string _name;
+    private readonly string _linkPath;
 
-    private GradualRemoval(string name) => _name = name;
+    private GradualRemoval(string name) => _linkPath = name;
 
     /// <summary>Creates the temporary hard link to a file that is about to be replaced.</summary>
     /// <returns>Null if the file is small or cannot be linked; it is then freed at once.</returns>
@@ -46,7 +46,7 @@ internal sealed class GradualRemoval
         bool isEmptied = TryEmpty();
         try
         {
-            File.Delete(_name);
+            File.Delete(_linkPath);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
@@ -60,7 +60,7 @@ internal sealed class GradualRemoval
     {
         try
         {
-            using SafeFileHandle file = File.OpenHandle(_name, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            using SafeFileHandle file = File.OpenHandle(_linkPath, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
             if (!LibC.HasSingleLink(file) || !LibC.IsOpenExclusively(file))
                 return false;
 

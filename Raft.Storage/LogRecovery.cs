@@ -25,7 +25,7 @@ internal sealed class LogRecovery
     private bool _hasStart;
 
     // The highest position that any record's header reports as durable.
-    private LogPosition _proven;
+    private LogPosition _provenDurable;
     private LogPosition _end;
 
     private LogRecovery(IDisk disk, string directory, string logName, RaftLogOptions? options)
@@ -141,7 +141,7 @@ internal sealed class LogRecovery
                 Replay(segment, reader, record);
                 offset += record.Size;
                 _end = record.End;
-                _proven = record.Durable > _proven ? record.Durable : _proven;
+                _provenDurable = record.Durable > _provenDurable ? record.Durable : _provenDurable;
             }
 
             LogPosition stop = new(segment.Sequence, (uint)offset);
@@ -291,7 +291,7 @@ internal sealed class LogRecovery
                 segment.Clear(from);
         }
 
-        foreach (SegmentFile segment in _segments.Where(s => s.Sequence >= _proven.Segment))
+        foreach (SegmentFile segment in _segments.Where(s => s.Sequence >= _provenDurable.Segment))
         {
             RewriteUnproven(segment);
             segment.File.Sync();
@@ -307,8 +307,8 @@ internal sealed class LogRecovery
     /// </summary>
     private void RewriteUnproven(SegmentFile segment)
     {
-        long from = segment.Sequence == _proven.Segment
-            ? Math.Max(_proven.Offset, SegmentFile.HeaderSize) : SegmentFile.HeaderSize;
+        long from = segment.Sequence == _provenDurable.Segment
+            ? Math.Max(_provenDurable.Offset, SegmentFile.HeaderSize) : SegmentFile.HeaderSize;
         long to = segment.Sequence == _end.Segment ? _end.Offset : _used.Find(u => u.Segment == segment.Sequence).Bytes;
         byte[] buffer = new byte[64 * 1024];
         while (from < to)

@@ -27,7 +27,7 @@ public sealed class MetadataFile : IDisposable
     private readonly DataDirectory _directory;
     private readonly Lock _writing = new();
     private readonly byte[] _buffer = new byte[Size];
-    private readonly bool _isWhole;
+    private readonly bool _areBothCopiesValid;
     private IDiskFile _file;
     private ulong _generation;
     private bool _isClosed;
@@ -37,7 +37,7 @@ public sealed class MetadataFile : IDisposable
     {
         _directory = directory;
         _file = file;
-        (Current, _isWhole) = Load(file, out _generation);
+        (Current, _areBothCopiesValid) = Load(file, out _generation);
     }
 
     /// <summary>The metadata that was last loaded or saved.</summary>
@@ -242,7 +242,7 @@ public sealed class MetadataFile : IDisposable
     /// </summary>
     private void Repair()
     {
-        if (!_isWhole)
+        if (!_areBothCopiesValid)
             Save(Current);
     }
 

@@ -62,7 +62,7 @@ public sealed class PosixDisk : IDisk
     public long TotalBytes(string directory) => QueryDrive(directory, static disk => disk.TotalSize);
 
     /// <summary>Whether the file is a real one, as opposed to a simulated one.</summary>
-    internal static bool Has(IDiskFile? file) => file is PosixFile;
+    internal static bool IsRealFile(IDiskFile? file) => file is PosixFile;
 
     private static long QueryDrive(string directory, Func<DriveInfo, long> query)
     {

@@ -11,7 +11,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     /// <summary>
     /// A scan checksums at most this multiple of the file's length, so that a crafted file cannot stall startup.
     /// </summary>
-    private const int ScanEffort = 16;
+    private const int MaxScanFactor = 16;
 
     private readonly byte[] _window = buffer ?? new byte[WindowSize];
     private readonly long _length = Math.Min(file.Length, uint.MaxValue);
@@ -55,7 +55,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     /// <param name="offset">The offset at which the scan starts.</param>
     /// <param name="isWanted">Selects the record to stop at.</param>
     /// <param name="found">The record, or the default value if the scan was abandoned.</param>
-    /// <returns>True if a record was found or the scan exceeded <see cref="ScanEffort"/>.</returns>
+    /// <returns>True if a record was found or the scan exceeded <see cref="MaxScanFactor"/>.</returns>
     public bool TryFind(long offset, Func<LogRecord, bool> isWanted, out LogRecord found)
     {
         long effort = 0;
@@ -78,7 +78,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
                 out LogRecord claimed)
                 ? Math.Min(claimed.Size, _length)
                 : LogRecord.HeadSize;
-            if (effort > _length * ScanEffort)
+            if (effort > _length * MaxScanFactor)
                 return true;
 
             offset++;

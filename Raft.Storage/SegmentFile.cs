@@ -33,8 +33,8 @@ internal sealed class SegmentFile : IDisposable
     private const int SaltAt = 52;
     private const int FillChunk = 1024 * 1024;
     private const ulong Magic = 0x0047_4F4C_5446_4152; // "RAFTLOG"
-    private const uint VersionOfNew = 1;
-    private const uint VersionOfReused = 2;
+    private const uint UnsaltedVersion = 1;
+    private const uint SaltedVersion = 2;
 
     private SegmentFile(uint sequence, uint salt, IDiskFile file)
     {
@@ -144,7 +144,7 @@ internal sealed class SegmentFile : IDisposable
         }
 
         uint version = BinaryPrimitives.ReadUInt32LittleEndian(header[8..]);
-        if (version is not (VersionOfNew or VersionOfReused))
+        if (version is not (UnsaltedVersion or SaltedVersion))
         {
             throw new StorageException(
                 $"'{file.Path}' has format {version}; this program reads formats 1 and 2. "
@@ -188,7 +188,7 @@ internal sealed class SegmentFile : IDisposable
         Span<byte> header = stackalloc byte[UsedHeaderSize];
         header.Clear();
         BinaryPrimitives.WriteUInt64LittleEndian(header, Magic);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[8..], salt == 0 ? VersionOfNew : VersionOfReused);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[8..], salt == 0 ? UnsaltedVersion : SaltedVersion);
         BinaryPrimitives.WriteUInt32LittleEndian(header[12..], sequence);
         BinaryPrimitives.WriteInt32LittleEndian(header[16..], options.NodeId);
         Encoding.ASCII.GetBytes(options.ClusterId, header[20..52]);

@@ -84,7 +84,7 @@ public sealed class SnapshotStore : IDisposable
     /// <summary>
     /// Bytes written so far by the snapshot being taken, if there is a <see cref="Reserve"/>. Readable from any thread.
     /// </summary>
-    internal long Unfinished
+    internal long UnfinishedBytes
     {
         get => Volatile.Read(ref _unfinished);
         set => Volatile.Write(ref _unfinished, value);
@@ -97,7 +97,7 @@ public sealed class SnapshotStore : IDisposable
     /// Whether the snapshot being taken holds a diverged state. If so, it must not replace the snapshot received from
     /// the leader, which may end at the same entry. Settable from any thread.
     /// </summary>
-    internal bool IsTakenObsolete
+    internal bool IsLocalSnapshotObsolete
     {
         get => Volatile.Read(ref field);
         set => Volatile.Write(ref field, value);
@@ -251,7 +251,7 @@ public sealed class SnapshotStore : IDisposable
     /// <exception cref="InvalidOperationException">The snapshot was not received completely.</exception>
     public Stream OpenReceived(SnapshotId snapshot)
     {
-        SnapshotStream content = Arrived(snapshot);
+        SnapshotStream content = GetReceived(snapshot);
         content.Seal();
         return new DiskFileStream(_directory.Disk.Open(content.Path, DiskOpen.Read));
     }
@@ -262,7 +262,7 @@ public sealed class SnapshotStore : IDisposable
     /// <exception cref="StorageException">The disk failed.</exception>
     public bool Install(SnapshotId snapshot)
     {
-        SnapshotStream content = Arrived(snapshot);
+        SnapshotStream content = GetReceived(snapshot);
         bool isLatest = content.Commit(snapshot.Checksum) is not null;
         DropReceived();
         return isLatest;
@@ -303,7 +303,7 @@ public sealed class SnapshotStore : IDisposable
         lock (_replacing)
         {
             if (!_isClosed && _latest is not null)
-                _checksum ??= SnapshotChecksum.Of(_latest);
+                _checksum ??= SnapshotChecksum.Compute(_latest);
         }
     }
 
@@ -322,11 +322,11 @@ public sealed class SnapshotStore : IDisposable
             if (_isClosed)
                 throw new IOException("the node has stopped");
 
-            if (id.Last.Index < Id.Last.Index || (IsTakenObsolete && temporary == Path + TakenSuffix))
+            if (id.Last.Index < Id.Last.Index || (IsLocalSnapshotObsolete && temporary == Path + TakenSuffix))
                 return false;
 
             _directory.EnsurePresent();
-            GradualRemoval? removal = PosixDisk.Has(_latest) ? GradualRemoval.Begin(Path, Path + FormerSuffix) : null;
+            GradualRemoval? removal = PosixDisk.IsRealFile(_latest) ? GradualRemoval.Begin(Path, Path + FormerSuffix) : null;
             try
             {
                 MoveIntoPlace(temporary);
@@ -415,7 +415,7 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>Returns a completely received snapshot, detached so that further chunks cannot modify it.</summary>
-    private SnapshotStream Arrived(SnapshotId snapshot)
+    private SnapshotStream GetReceived(SnapshotId snapshot)
     {
         lock (_reception)
         {

@@ -100,7 +100,7 @@ public sealed class SnapshotStream : Stream
         }
 
         if (_reserve > 0)
-            _store.Unfinished = _written;
+            _store.UnfinishedBytes = _written;
     }
 
     /// <summary>Durably makes this the latest snapshot. Only then may the log that it covers be compacted.</summary>
@@ -179,6 +179,6 @@ public sealed class SnapshotStream : Stream
         _file!.Dispose();
         _file = null;
         if (_reserve > 0)
-            _store.Unfinished = 0;
+            _store.UnfinishedBytes = 0;
     }
 }

@@ -22,7 +22,7 @@ internal sealed class Node : INode
     private readonly AccessComparison _access;
     private readonly CertificateExpiryMonitor _certificates;
     private readonly Listener _listener;
-    private readonly ClientMaintenance _upkeep;
+    private readonly ClientMaintenance _clientMaintenance;
     private bool _wasLeader;
     private bool _knewLeader;
     private volatile bool _skipsTransfer;
@@ -56,7 +56,7 @@ internal sealed class Node : INode
             options, loggers.CreateRaftLogger<AccessComparison>());
         _certificates = new CertificateExpiryMonitor(() => tls.CertificateExpiries,
             loggers.CreateLogger<CertificateExpiryMonitor>());
-        CommandTable commands = RenamedCommands.Of(state.Table, options.Security.RenamedCommands);
+        CommandTable commands = RenamedCommands.BuildTable(state.Table, options.Security.RenamedCommands);
         ClientServices services = new()
         {
             Options = options,
@@ -82,10 +82,10 @@ internal sealed class Node : INode
         users.Changed += (user, _) => _host.ApplyLoop.Post(() => DisconnectSubscribersOf(user, services));
         _listener = new Listener(services);
         _host.Ticked += services.SlotIndexer.Tick;
-        _upkeep = new ClientMaintenance(
-            services.Clients, services.SubscriptionStarts, services.Role, services.Sampler.Sample, options,
+        _clientMaintenance = new ClientMaintenance(
+            services.Clients, services.SubscriptionBarrier, services.Role, services.Sampler.Sample, options,
             services.Logger);
-        context.Invalidations.Find = id => services.Clients.Find(id)?.Local;
+        context.Invalidations.FindClient = id => services.Clients.Find(id)?.Local;
         context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys);
         options.Table.Changed += _ =>
             _host.ApplyLoop.Post(() => context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys));
@@ -111,7 +111,7 @@ internal sealed class Node : INode
 
     public Task Ended => EndedAsync();
 
-    public Task Loaded => _host.States.Loaded;
+    public Task Loaded => _host.Startup.Loaded;
 
     private static IEnumerable<Command> LocalRows =>
     [
@@ -159,7 +159,7 @@ internal sealed class Node : INode
         ConfigurationErrors errors = new();
         CommandTable table = new(Commands);
         errors.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
-        errors.Try(() => RenamedCommands.Of(table, options.Security.RenamedCommands));
+        errors.Try(() => RenamedCommands.BuildTable(table, options.Security.RenamedCommands));
         errors.Try(() => _ = new TlsEndpoint(options, NullLogger.Instance));
         if (options is { Port: 0, Tls.Port: 0, UnixSocket: "" })
         {
@@ -192,7 +192,7 @@ internal sealed class Node : INode
         _host.Membership.Start();
         _access.Start();
         _certificates.Start();
-        _upkeep.Start();
+        _clientMaintenance.Start();
         Array.ForEach(_modules, module => module.Start());
         return Task.CompletedTask;
     }
@@ -212,7 +212,7 @@ internal sealed class Node : INode
         _metrics.Dispose();
         _access.Dispose();
         _certificates.Dispose();
-        _upkeep.Dispose();
+        _clientMaintenance.Dispose();
         _host.Dispose();
         return ValueTask.CompletedTask;
     }

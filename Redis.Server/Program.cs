@@ -75,7 +75,7 @@ internal static class Program
             module.OnOptionsLoaded(options);
 
         ContainerHostName.Apply(options, Environment.GetEnvironmentVariable(ContainerHostName.Variable));
-        if (Daemon.IsWanted(options))
+        if (Daemon.ShouldLaunch(options))
         {
             stop.Dispose(); // a launcher that is killed must not report a successful start
             return Daemon.Launch(args, input.Text, Console.Error);

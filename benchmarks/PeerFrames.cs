@@ -39,7 +39,7 @@ public class PeerFrames
     {
         for (int i = 0; i < Operations; i += Batch)
         {
-            PeerCodec.Write(_queue, _message, saveTurn: 0);
+            PeerCodec.Write(_queue, _message, snapshotPermit: 0);
             _queue.Flush();
         }
 

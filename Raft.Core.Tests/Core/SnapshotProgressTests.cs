@@ -15,11 +15,11 @@ public sealed class SnapshotProgressTests
         progress.Acknowledge(0, 1, TimeSpan.Zero);
         progress.SentChunk(100, 5);
         progress.SentChunk(100, 5);
-        progress.Close(6);
+        progress.PauseUntilOffsetKnown(6);
         progress.Acknowledge(100, 5, TimeSpan.Zero);
-        Assert.That((progress.IsOpen, progress.Received, progress.Sent), Is.EqualTo((false, 100L, 200L)),
+        Assert.That((progress.IsOffsetKnown, progress.Received, progress.Sent), Is.EqualTo((false, 100L, 200L)),
             "the second part is still on its way");
         progress.Acknowledge(200, 6, TimeSpan.Zero);
-        Assert.That((progress.IsOpen, progress.Received, progress.Sent), Is.EqualTo((true, 200L, 200L)));
+        Assert.That((progress.IsOffsetKnown, progress.Received, progress.Sent), Is.EqualTo((true, 200L, 200L)));
     }
 }

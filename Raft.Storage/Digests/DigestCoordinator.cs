@@ -6,14 +6,14 @@ namespace Raft.Storage.LowLevel;
 /// The leader's side of <see cref="StateDigests"/>: starts comparisons, decides them, and sends a snapshot to a member
 /// that has diverged. Used under the consensus lock.
 /// </summary>
-internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, IDigestSource source, IPeerLinks links)
+internal sealed class DigestCoordinator(RaftReplica replica, StateDigests digests, IDigestSource source, IPeerLinks links)
 {
     // The pause after a comparison is at least this multiple of its cost, so digests take 0.5 % of one core at most.
     private const int PauseFactor = 200;
 
     // After computing its own digest, the leader waits for the followers' digests for this multiple of the election
     // timeout or of the time that its own digest took, whichever is longer.
-    private const int PatienceFactor = 5;
+    private const int TimeoutFactor = 5;
 
     // For each member that waits for a snapshot, the last entry that the snapshot must hold.
     private readonly Dictionary<int, long> _reloads = [];
@@ -21,14 +21,14 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
     private long _endedAt = replica.Time.Milliseconds();
     private long _pause;
     private long _comparedIndex;
-    private bool _isWanted;
+    private bool _isComparisonRequested;
 
     private long Now => replica.Time.Milliseconds();
 
     /// <summary>Starts a comparison now, or after the one in progress.</summary>
     public void OnWanted(RaftServer server)
     {
-        _isWanted = server.Role == RaftRole.Leader;
+        _isComparisonRequested = server.Role == RaftRole.Leader;
         OnTick(server);
     }
 
@@ -56,7 +56,7 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
         else if (member == server.NodeId)
         {
             long timeout = (long)server.Options.ElectionTimeout.TotalMilliseconds;
-            round.Deadline = Now + (PatienceFactor * Math.Max(timeout, Now - round.StartedAt));
+            round.Deadline = Now + (TimeoutFactor * Math.Max(timeout, Now - round.StartedAt));
         }
     }
 
@@ -85,9 +85,9 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
             return;
         }
 
-        if (!own.AgreesWithMajority)
+        if (!digests.AgreesWithMajority)
         {
-            _isWanted |= _round is null && Now - _endedAt >= _pause;
+            _isComparisonRequested |= _round is null && Now - _endedAt >= _pause;
             return;
         }
 
@@ -107,7 +107,7 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
 
     public void OnLeaderChanged()
     {
-        (_round, _isWanted) = (null, false);
+        (_round, _isComparisonRequested) = (null, false);
         _reloads.Clear();
     }
 
@@ -116,7 +116,7 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
         long interval = (long)source.Interval.TotalMilliseconds;
         bool isPeriodic = interval > 0 && Now - _endedAt >= Math.Max(interval, _pause)
             && server.Cursors.Last != _comparedIndex && server.Configuration.Members.Count > 1;
-        return (_isWanted || isPeriodic) && source.IsSupportedByAll && !server.Configuration.IsJoint;
+        return (_isComparisonRequested || isPeriodic) && source.IsSupportedByAll && !server.Configuration.IsJoint;
     }
 
     /// <summary>
@@ -129,7 +129,7 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
             .Where(member => member.Id != server.NodeId && member.Role != MemberRole.Witness)
             .Select(member => member.Id).Where(id => links.LinkTo(id)?.Queue is not null)];
         long index = server.Cursors.Last;
-        _isWanted = false;
+        _isComparisonRequested = false;
         _round = new DigestRound(index, server.Configuration, [server.NodeId, .. others], Now)
         {
             Deadline = Now + StateDigests.MaxRoundMilliseconds,
@@ -137,7 +137,7 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
         foreach (int id in others)
             DigestCodec.WriteRequest(links.LinkTo(id)?.Queue, server.Term, index);
 
-        own.OnRequest(server, server.NodeId, index);
+        digests.OnRequest(server, server.NodeId, index);
     }
 
     private void Decide(RaftServer server)
@@ -147,6 +147,6 @@ internal sealed class DigestCoordinator(RaftReplica replica, StateDigests own, I
         foreach (Member member in server.Configuration.Members.Where(member => member.Id != server.NodeId))
             DigestCodec.WriteVerdict(links.LinkTo(member.Id)?.Queue, verdict);
 
-        own.OnVerdict(server, verdict);
+        digests.OnVerdict(server, verdict);
     }
 }

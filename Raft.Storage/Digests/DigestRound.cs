@@ -43,17 +43,17 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         int voters = members.Members.Count(member => member.IsVoter);
         foreach (ComputedDigest candidate in _digests.Values)
         {
-            int[] agreeing = Comparable(candidate, isEqual: true);
+            int[] agreeing = MembersComparedTo(candidate, isEqual: true);
             if (agreeing.Count(id => members.Find(id) is { IsVoter: true }) > voters / 2)
             {
-                int[] differing = Comparable(candidate, isEqual: false);
+                int[] differing = MembersComparedTo(candidate, isEqual: false);
                 ComparisonOutcome outcome =
                     differing.Length == 0 ? ComparisonOutcome.Equal : ComparisonOutcome.MinorityDiffers;
                 return new DigestVerdict(new StateComparison(outcome, index, agreeing, differing), candidate, cost);
             }
         }
 
-        int[] disputing = [.. _digests.Keys.Where(id => Comparable(_digests[id], isEqual: false).Length > 0)];
+        int[] disputing = [.. _digests.Keys.Where(id => MembersComparedTo(_digests[id], isEqual: false).Length > 0)];
         ComparisonOutcome result = disputing.Length > 0 ? ComparisonOutcome.NoMajority : ComparisonOutcome.Inconclusive;
         return new DigestVerdict(new StateComparison(result, index, [], disputing), null, cost);
     }
@@ -61,7 +61,7 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
     /// <summary>
     /// The members whose digest has the same version as the given one, and an equal or a different value.
     /// </summary>
-    private int[] Comparable(ComputedDigest digest, bool isEqual) => [.. _digests
+    private int[] MembersComparedTo(ComputedDigest digest, bool isEqual) => [.. _digests
         .Where(other => other.Value.Version == digest.Version && (other.Value.Value == digest.Value) == isEqual)
         .Select(other => other.Key)];
 }

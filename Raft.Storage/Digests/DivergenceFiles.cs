@@ -11,7 +11,7 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     private const string FolderName = "diverged";
     private const string StateName = "state-in-memory";
     private const int ChunkSize = 1024 * 1024;
-    private const int SnapshotPatienceMilliseconds = 60_000;
+    private const int SnapshotTimeoutMilliseconds = 60_000;
     private const int PollMilliseconds = 10;
 
     // Copying needs this many times the size of the snapshot and the log as free space: the copies, the new snapshot
@@ -64,7 +64,7 @@ internal sealed class DivergenceFiles(RaftReplica replica)
             Copy(file, name);
         }
 
-        long deadline = Platform.TickCount + SnapshotPatienceMilliseconds;
+        long deadline = Platform.TickCount + SnapshotTimeoutMilliseconds;
         WaitUntil(() => !replica.Snapshots.IsInProgress, deadline);
         Task<string?> taking = replica.Snapshots.TakeAsync(keepsTail: true);
         WaitUntil(() => taking.IsCompleted, deadline);

@@ -27,7 +27,7 @@ public sealed class StateDigests
     internal const long MaxRoundMilliseconds = 10 * 60 * 1000;
 
     // How many election timeouts CompareAsync waits for a leader to begin the comparison.
-    private const int StartPatience = 10;
+    private const int StartTimeoutFactor = 10;
 
     private readonly RaftReplica _replica;
     private readonly IDigestSource? _source;
@@ -90,7 +90,7 @@ public sealed class StateDigests
             if (_source is not { IsSupportedByAll: true })
                 return;
 
-            long patience = StartPatience * (long)server.Options.ElectionTimeout.TotalMilliseconds;
+            long patience = StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
             _calls.Add(call = new Call(Now + patience));
             AskLeader(server);
         });
@@ -110,7 +110,7 @@ public sealed class StateDigests
     /// <summary>
     /// Completes the pending <see cref="CompareAsync"/> calls as inconclusive. Needs the consensus lock.
     /// </summary>
-    internal void Stop() => Answer(static _ => true, StateComparison.None);
+    internal void Stop() => CompleteCalls(static _ => true, StateComparison.None);
 
     internal void JoinPreserver(TimeSpan timeout) => _preserver?.Join(timeout);
 
@@ -178,7 +178,7 @@ public sealed class StateDigests
         Latest = comparison.Outcome == ComparisonOutcome.Inconclusive ? Latest : comparison;
         AgreesWithMajority &= comparison.Outcome != ComparisonOutcome.NoMajority;
         _coordinator?.OnVerdict(verdict);
-        Answer(call => call.Index == comparison.Index, comparison);
+        CompleteCalls(call => call.Index == comparison.Index, comparison);
         if (_own is { } own && own.Index == comparison.Index)
         {
             own.Majority = verdict.Majority;
@@ -276,7 +276,7 @@ public sealed class StateDigests
         EndRepairIfDone(server);
         _coordinator?.OnTick(server);
         if (_calls.Count > 0)
-            Answer(call => Now >= call.Deadline, StateComparison.None);
+            CompleteCalls(call => Now >= call.Deadline, StateComparison.None);
 
         if ((_isDiverged || _calls.Count > 0) && Now >= _askAgainAt)
             AskLeader(server);
@@ -325,12 +325,12 @@ public sealed class StateDigests
             return;
 
         EndRepairIfDone(server); // a forced recovery ends it too, and the process may exit before the next tick
-        long deadline = Now + (StartPatience * (long)server.Options.ElectionTimeout.TotalMilliseconds);
+        long deadline = Now + (StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds);
         foreach (Call call in _calls)
             (call.Index, call.Deadline) = (0, Math.Min(call.Deadline, deadline));
     }
 
-    private void Answer(Predicate<Call> isAnswered, StateComparison result)
+    private void CompleteCalls(Predicate<Call> isAnswered, StateComparison result)
     {
         foreach (Call call in _calls.FindAll(isAnswered))
         {

@@ -11,18 +11,18 @@ namespace Raft.Storage.LowLevel;
 /// every 2 ms would take a tenth of the leader's processor time.
 /// </remarks>
 /// <param name="time">Monotonic clock.</param>
-/// <param name="due">Called outside the lock when <see cref="Flush"/> is due.</param>
-internal sealed class CommitNotifier(TimeProvider time, Action due)
+/// <param name="onDue">Called outside the lock when <see cref="Flush"/> is due.</param>
+internal sealed class CommitNotifier(TimeProvider time, Action onDue)
 {
     /// <summary>
     /// The shortest and the longest delay between a commit and the check whether more commits have followed.
     /// </summary>
-    public static readonly TimeSpan Soonest = TimeSpan.FromMilliseconds(2), Latest = TimeSpan.FromMilliseconds(32);
+    public static readonly TimeSpan MinDelay = TimeSpan.FromMilliseconds(2), MaxDelay = TimeSpan.FromMilliseconds(32);
 
-    private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(1);
+    private static readonly TimeSpan MinQuietTime = TimeSpan.FromMilliseconds(1);
 
-    private readonly OneShotTimer _timer = new(time, due);
-    private TimeSpan _delay = Soonest;
+    private readonly OneShotTimer _timer = new(time, onDue);
+    private TimeSpan _delay = MinDelay;
     private long _committed;
     private long _committedAt;
 
@@ -41,16 +41,16 @@ internal sealed class CommitNotifier(TimeProvider time, Action due)
     {
         _timer.OnFired();
         bool isMoreToCommit = server.Cursors.Last > _committed; // that commit starts the timer again
-        if (isMoreToCommit || time.GetElapsedTime(_committedAt) < Quiet)
+        if (isMoreToCommit || time.GetElapsedTime(_committedAt) < MinQuietTime)
         {
-            _delay = _delay < Latest ? 2 * _delay : Latest;
+            _delay = _delay < MaxDelay ? 2 * _delay : MaxDelay;
             if (!isMoreToCommit)
                 _timer.Set(_delay);
 
             return;
         }
 
-        _delay = Soonest;
+        _delay = MinDelay;
         IReadOnlyList<Member> members = server.Configuration.Members;
         for (int i = 0; i < members.Count; i++)
             server.TellCommitted(members[i].Id);

@@ -11,7 +11,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
     // Milliseconds after which a request counts as lost.
     private const int RequestTimeout = 100;
 
-    private (int Node, long Match)[] _known = [];
+    private (int Node, long Match)[] _matchIndexes = [];
     private long _requestedAt;
 
     /// <summary>
@@ -24,7 +24,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
             return server.Status().Peers.Count(peer => peer.Match >= index);
 
         Request(server.Leader);
-        return _known.Count(member => member.Node != server.NodeId && member.Match >= index);
+        return _matchIndexes.Count(member => member.Node != server.NodeId && member.Match >= index);
     }
 
     /// <summary>On the leader: replies to a follower's request.</summary>
@@ -53,7 +53,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
         for (int i = 0; i < members.Length; i++)
             members[i] = (reader.Int(), reader.Long());
 
-        _known = members;
+        _matchIndexes = members;
     }
 
     private void Request(int leader)

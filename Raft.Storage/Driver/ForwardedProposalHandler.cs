@@ -47,7 +47,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             ProposalRefusal reason = Append(server, log, entry, mayKeep, out EntryId id);
             if (reason == ProposalRefusal.None)
             {
-                session.Take(number);
+                session.RecordAppended(number);
                 AwaitCommit(from, id);
                 hasAppended = true;
                 continue;

@@ -2,8 +2,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>A timer that fires once each time it is set. Used under the consensus lock.</summary>
 /// <param name="time">Provides the timer.</param>
-/// <param name="due">Called outside the lock. It must call <see cref="OnFired"/> under the lock.</param>
-internal sealed class OneShotTimer(TimeProvider time, Action due)
+/// <param name="onDue">Called outside the lock. It must call <see cref="OnFired"/> under the lock.</param>
+internal sealed class OneShotTimer(TimeProvider time, Action onDue)
 {
     private ITimer? _timer;
     private bool _isSet;
@@ -16,7 +16,7 @@ internal sealed class OneShotTimer(TimeProvider time, Action due)
 
         _isSet = true;
         if (_timer is null)
-            _timer = time.CreateTimer(static due => ((Action)due!)(), due, delay, Timeout.InfiniteTimeSpan);
+            _timer = time.CreateTimer(static due => ((Action)due!)(), onDue, delay, Timeout.InfiniteTimeSpan);
         else
             _timer.Change(delay, Timeout.InfiniteTimeSpan);
     }

@@ -3,12 +3,12 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>A proposal whose outcome is not known yet.</summary>
-/// <param name="Number">Its sequence number; 0 before it is sent.</param>
+/// <param name="Sequence">Its sequence number; 0 before it is sent.</param>
 /// <param name="Entry">The entry that this member appended for it as the leader, if any.</param>
 /// <param name="Payload">The payload, with its header.</param>
 /// <param name="Waiter">The host's handle for the request that awaits the outcome.</param>
 internal readonly record struct OutstandingProposal<T>(
-    long Number, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
+    long Sequence, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
 
 /// <summary>
 /// The queue of a member's forwarded proposals, which decides when one may be sent again. Used under the consensus
@@ -40,13 +40,13 @@ internal sealed class OutstandingProposals<T>
     /// <summary>
     /// Whether any proposals are outstanding. New proposals must then queue after them, even on a leader.
     /// </summary>
-    public bool IsAny => Count > 0;
+    public bool HasProposals => Count > 0;
 
     /// <summary>Whether any proposal is in flight.</summary>
     public bool AnySent => _sent.Count > 0;
 
     /// <summary>The sequence number of the oldest proposal in flight.</summary>
-    public long OldestNumber => _sent.TryPeek(out OutstandingProposal<T> oldest) ? oldest.Number : 0;
+    public long OldestSequence => _sent.TryPeek(out OutstandingProposal<T> oldest) ? oldest.Sequence : 0;
 
     /// <summary>Bytes of the oldest proposal; 0 if there is none.</summary>
     public int OldestLength => Count > 0 ? Oldest.Payload.Length : 0;
@@ -96,7 +96,7 @@ internal sealed class OutstandingProposals<T>
             // and gets a new, high one. If the proposals after it kept their old, lower numbers, the leader would drop
             // them as duplicates.
             for (int left = _waiting.Count; left > 0; left--)
-                _waiting.Enqueue(_waiting.Dequeue() with { Number = 0 });
+                _waiting.Enqueue(_waiting.Dequeue() with { Sequence = 0 });
         }
 
         next = default;
@@ -105,11 +105,11 @@ internal sealed class OutstandingProposals<T>
 
     /// <summary>Marks the proposal from <see cref="TryPeek"/> as sent to the leader of a term.</summary>
     /// <returns>The sequence number that its header must carry.</returns>
-    public long Send(long term)
+    public long MarkSent(long term)
     {
         OutstandingProposal<T> next = _waiting.Dequeue();
-        long number = next.Number > 0 ? next.Number : ++_lastSequence;
-        _sent.Enqueue(next with { Number = number });
+        long number = next.Sequence > 0 ? next.Sequence : ++_lastSequence;
+        _sent.Enqueue(next with { Sequence = number });
         _sentInTerm = term;
         return number;
     }
@@ -131,7 +131,7 @@ internal sealed class OutstandingProposals<T>
     }
 
     /// <summary>Records that the leader has refused a proposal permanently.</summary>
-    public void Refused(long number, byte reason) => _refusals.Enqueue(reason, number);
+    public void RecordRefusal(long number, byte reason) => _refusals.Enqueue(reason, number);
 
     /// <summary>
     /// Removes the oldest proposal if it was refused. Refusals are reported in the order of the proposals.
@@ -146,7 +146,7 @@ internal sealed class OutstandingProposals<T>
     {
         waiter = default!;
         reason = 0;
-        long oldest = Count == 0 ? 0 : Oldest.Number;
+        long oldest = Count == 0 ? 0 : Oldest.Sequence;
         if (oldest == 0)
             return false;
 
@@ -176,7 +176,7 @@ internal sealed class OutstandingProposals<T>
             return false;
 
         OutstandingProposal<T> oldest = Oldest;
-        if (applied != oldest.Entry && (number == 0 || number != oldest.Number))
+        if (applied != oldest.Entry && (number == 0 || number != oldest.Sequence))
             return false;
 
         waiter = TakeOldest();
@@ -190,21 +190,21 @@ internal sealed class OutstandingProposals<T>
     /// <param name="last">The snapshot's last entry.</param>
     /// <param name="applied">The highest sequence number of this session that the snapshot holds.</param>
     /// <param name="waiter">The proposal's waiter.</param>
-    public bool TryTakeHeld(EntryId last, long applied, out T waiter)
+    public bool TryTakeCoveredBySnapshot(EntryId last, long applied, out T waiter)
     {
         _appliedTerm = last.Term;
-        bool mayBeHeld = MayOldestHappen
-            && (Oldest.Number > 0 ? Oldest.Number <= applied : Oldest.Entry.Index <= last.Index);
+        bool mayBeHeld = MayOldestCommit
+            && (Oldest.Sequence > 0 ? Oldest.Sequence <= applied : Oldest.Entry.Index <= last.Index);
         waiter = mayBeHeld ? TakeOldest() : default!;
         return mayBeHeld;
     }
 
     /// <summary>Removes the oldest proposal, whatever its outcome.</summary>
     /// <param name="waiter">The proposal's waiter.</param>
-    /// <param name="mayHappen">Whether it was sent, and may still take effect.</param>
-    public bool TryAbandon(out T waiter, out bool mayHappen)
+    /// <param name="mayCommit">Whether it was sent, and may still take effect.</param>
+    public bool TryAbandon(out T waiter, out bool mayCommit)
     {
-        mayHappen = MayOldestHappen;
+        mayCommit = MayOldestCommit;
         bool any = Count > 0;
         waiter = any ? TakeOldest() : default!;
         return any;
@@ -213,8 +213,8 @@ internal sealed class OutstandingProposals<T>
     private OutstandingProposal<T> Oldest => _sent.Count > 0 ? _sent.Peek() : _waiting.Peek();
 
     /// <summary>Whether a leader may have received the oldest proposal, so that it can still be committed.</summary>
-    private bool MayOldestHappen =>
-        Count > 0 && _sentInTerm != 0 && (Oldest.Number > 0 || Oldest.Entry != EntryId.None);
+    private bool MayOldestCommit =>
+        Count > 0 && _sentInTerm != 0 && (Oldest.Sequence > 0 || Oldest.Entry != EntryId.None);
 
     private T TakeOldest()
     {

@@ -65,7 +65,7 @@ internal sealed class ProposerSession
     }
 
     /// <summary>Records that a proposal was appended.</summary>
-    public void Take(long number) => _last = number;
+    public void RecordAppended(long number) => _last = number;
 
     /// <summary>Records a refusal, which is repeated if the proposal is resent.</summary>
     public void Refuse(long number, byte reason)

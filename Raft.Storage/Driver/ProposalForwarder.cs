@@ -39,7 +39,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     // A separate connection for large proposals, and the link that opened it.
     private IFrameLane? _lane;
     private IPeerLink? _laneOwner;
-    private bool _isLongInFlight;
+    private bool _isLargeInFlight;
 
     // Whether some proposals could not be sent at once, so that the host may have withdrawn them meanwhile.
     private bool _isDelayed;
@@ -61,7 +61,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     public long Session { get; private set; }
 
     /// <summary>Whether any proposal is unresolved. New proposals must then queue after it.</summary>
-    public bool IsAny => _proposals.IsAny;
+    public bool HasProposals => _proposals.HasProposals;
 
     /// <summary>The size of the unresolved proposals.</summary>
     public long Bytes => _proposals.Bytes;
@@ -114,7 +114,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     public bool TryResolve(EntryId entry, long number, out TWaiter waiter)
     {
         waiter = default!;
-        if (!_proposals.IsAny)
+        if (!_proposals.HasProposals)
             return false;
 
         ReportRefusals(number);
@@ -137,7 +137,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
         else
         {
-            _proposals.Refused(number, (byte)reason);
+            _proposals.RecordRefusal(number, (byte)reason);
         }
     }
 
@@ -159,11 +159,11 @@ internal sealed class ProposalForwarder<TWaiter>(
             FailAll();
 
         _progressAt = _hasProgressed ? now : _progressAt;
-        _silenceLimit = _hasProgressed || !IsAny ? InitialSilenceLimit : _silenceLimit;
+        _silenceLimit = _hasProgressed || !HasProposals ? InitialSilenceLimit : _silenceLimit;
         _hasProgressed = false;
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
-        double resendTimeout = _isLongInFlight
+        double resendTimeout = _isLargeInFlight
             ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2 : _silenceLimit;
         if (_proposals.AnySent && now - _progressAt > resendTimeout)
             (_queue, _progressAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
@@ -188,9 +188,9 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// Fails the proposals that an installed snapshot may already include. This member never applies their entries, so
     /// it cannot compute their results. The other proposals stay queued.
     /// </summary>
-    public void FailHeldBySnapshot(EntryId last, long applied)
+    public void FailCoveredBySnapshot(EntryId last, long applied)
     {
-        while (_proposals.TryTakeHeld(last, applied, out TWaiter waiter))
+        while (_proposals.TryTakeCoveredBySnapshot(last, applied, out TWaiter waiter))
             host.OnLost(waiter, ProposalFate.Unknown);
     }
 
@@ -244,7 +244,7 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private void Send(IPeerLink link, IFrameQueue queue, long term)
     {
-        bool isLargeProposalLost = _isLongInFlight && (_lane!.HasEnded || term != _term);
+        bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
         if (queue != _queue || term != _term || isLargeProposalLost)
         {
             if (time.Milliseconds() < _resendAt)
@@ -253,7 +253,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             if (term == _term)
                 _proposals.Rewind(); // frames in flight may be lost with the old connection
 
-            _isLongInFlight = false;
+            _isLargeInFlight = false;
             _resendBudget = _resendWindow = FrameBytes;
         }
         else if (_resendBudget <= 0 && !_proposals.AnySent)
@@ -261,11 +261,11 @@ internal sealed class ProposalForwarder<TWaiter>(
             _resendBudget = _resendWindow = Math.Min(2 * _resendWindow, MaxResendWindow);
         }
 
-        _isLongInFlight &= _proposals.AnySent;
+        _isLargeInFlight &= _proposals.AnySent;
         int length = 0;
-        while (!_isLongInFlight && _proposals.TryPeek(term, out OutstandingProposal<TWaiter> next))
+        while (!_isLargeInFlight && _proposals.TryPeek(term, out OutstandingProposal<TWaiter> next))
         {
-            bool wasSent = next.Number > 0;
+            bool wasSent = next.Sequence > 0;
             if (wasSent && _resendBudget <= 0)
                 break;
 
@@ -284,7 +284,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             }
 
             ForwardedEntry entry = new(next.Payload, condition);
-            bool isLarge = entry.Payload.Length > link.LongProposal;
+            bool isLarge = entry.Payload.Length > link.LargeProposalBytes;
             if (isLarge && _proposals.AnySent)
                 break; // it takes another connection, and must not overtake the proposals in flight
 
@@ -295,10 +295,10 @@ internal sealed class ProposalForwarder<TWaiter>(
             }
 
             _resendBudget -= wasSent ? entry.Payload.Length : 0;
-            header.SetSequence(next.Payload, _proposals.Send(term));
+            header.SetSequence(next.Payload, _proposals.MarkSent(term));
             if (isLarge)
             {
-                SendLong(link, queue, term, entry);
+                SendLarge(link, queue, term, entry);
                 break;
             }
 
@@ -310,7 +310,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             SendFrame(queue, term);
     }
 
-    private void SendLong(IPeerLink link, IFrameQueue queue, long term, in ForwardedEntry entry)
+    private void SendLarge(IPeerLink link, IFrameQueue queue, long term, in ForwardedEntry entry)
     {
         if (_lane is not { HasEnded: false } || _laneOwner != link)
         {
@@ -325,18 +325,18 @@ internal sealed class ProposalForwarder<TWaiter>(
             return;
         }
 
-        ForwardingHead head = new(term, Session, _proposals.OldestNumber, IsFirst: true);
+        ForwardingHead head = new(term, Session, _proposals.OldestSequence, IsFirst: true);
         _lane.Send(ForwardingCodec.HeadOf(head, entry), entry.Payload, []);
         _leaderSeenAt = _progressAt = time.Milliseconds();
-        (_isLongInFlight, _queue, _term) = (true, queue, term);
+        (_isLargeInFlight, _queue, _term) = (true, queue, term);
     }
 
     private void SendFrame(IFrameQueue queue, long term)
     {
         // If earlier proposals were abandoned, mark this frame as the first, so that the leader reopens the session.
         bool isFirst = queue != _queue || term != _term
-            || header.SequenceOf(_frame[0].Payload.Span) == _proposals.OldestNumber;
-        ForwardingCodec.Write(queue, new ForwardingHead(term, Session, _proposals.OldestNumber, isFirst), _frame);
+            || header.SequenceOf(_frame[0].Payload.Span) == _proposals.OldestSequence;
+        ForwardingCodec.Write(queue, new ForwardingHead(term, Session, _proposals.OldestSequence, isFirst), _frame);
         _frame.Clear();
         _leaderSeenAt = _progressAt = time.Milliseconds();
         (_queue, _term) = (queue, term);

@@ -7,7 +7,7 @@ namespace Raft.Storage.LowLevel;
 internal sealed record DriverParts(
     IDriverOwner Owner,
     IPeerLinks Links,
-    StatusExchange Signs,
+    StatusExchange Status,
     PayloadPacker Packer,
     ProposalHeader Header,
     TimeProvider Time,
@@ -47,7 +47,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private ReplicaFiles? _files;
     private bool _isNewLeader;
     private volatile bool _isReplicationDeferred;
-    private volatile bool _holdsBack;
+    private volatile bool _isApplyLagging;
     private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
 
     public RaftDriver(IReplicaHost<TWaiter> host, IProposalAdmission<TWaiter> admission, DriverParts parts)
@@ -99,9 +99,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     protected override long EntryTime => _host.EntryTime;
 
-    protected override PeerStatusFlags StatusFlags => _status.Own;
+    protected override PeerStatusFlags StatusFlags => _status.OwnFlags;
 
-    protected override long SnapshotPermit => _status.SaveTurn;
+    protected override long SnapshotPermit => _status.SnapshotPermit;
 
     /// <summary>Creates the server. Until then, steps do nothing. Thread-safe.</summary>
     public void Start(ReplicaFiles files, Func<IRaftCallbacks, RaftServer> create)
@@ -216,7 +216,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// </summary>
     public void OnApplied()
     {
-        if (_holdsBack)
+        if (_isApplyLagging)
             Steps.Step(static _ => { });
     }
 
@@ -271,7 +271,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     void IRaftCallbacks.PersistTermAndVote(long term, int votedFor)
     {
         _tracing.Write(RaftTrace.RaftLog, $"term {term} and a vote for node {votedFor} are persisted");
-        _files!.Vote(term, votedFor);
+        _files!.SaveTermAndVote(term, votedFor);
     }
 
     public override void Send(int to, in AppendRequest message)
@@ -380,29 +380,29 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             case PeerFrame.AppendRequest:
                 AppendRequest append = _packer.Pack(
                     PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
-                _status.SaveTurn = reader.LongIfAny();
+                _status.SnapshotPermit = reader.OptionalLong();
                 Counters.AppendsReceived++;
                 Counters.AppendsWithEntriesReceived += append.Entries.IsEmpty ? 0 : 1;
                 server.Receive(from, append);
                 break;
             case PeerFrame.AppendReply:
                 AppendReply answer = PeerCodec.ReadAppendReply(ref reader);
-                _status.Record(from, reader.LongIfAny(), server.Configuration);
-                _status.Record(from, (PeerStatusFlags)reader.LongIfAny());
+                _status.Record(from, reader.OptionalLong(), server.Configuration);
+                _status.Record(from, (PeerStatusFlags)reader.OptionalLong());
                 _links.LinkTo(from)?.Appends.OnReply(answer);
                 _readQuorum.OnReply(from, answer.Round);
                 server.Receive(from, answer);
                 break;
             case PeerFrame.VoteReply:
                 VoteReply vote = PeerCodec.ReadVoteReply(ref reader);
-                _status.Record(from, reader.LongIfAny(), server.Configuration);
+                _status.Record(from, reader.OptionalLong(), server.Configuration);
                 server.Time = _host.EntryTime; // it may win the election, and stamps its first entry then
                 server.Receive(from, vote);
                 break;
             case PeerFrame.ReadIndexReply:
                 ReadIndexReply confirmation = PeerCodec.ReadReadIndexReply(ref reader);
                 if (from == server.Leader)
-                    LeaderTime.OnReceived(reader.LongIfAny());
+                    LeaderTime.OnReceived(reader.OptionalLong());
 
                 server.Receive(from, confirmation);
                 break;
@@ -451,7 +451,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwarded.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
         LogCursors cursors = server.Cursors;
-        _holdsBack = cursors.Applied < cursors.Committed && !server.NeedsSnapshot;
+        _isApplyLagging = cursors.Applied < cursors.Committed && !server.NeedsSnapshot;
         _commitNotifier.OnStep(server, cursors.Committed);
         _host.OnStepCompleted(server);
         _logTrace.OnStep(Steps.Log!);
@@ -487,14 +487,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         TimeSpan timeout = _host.RequestTimeout;
         long bytes = server.WaitingBytes;
-        long expired = _commitStall.Sample(_resolved, _resolved + _pending.Count, timeout, _holdsBack, bytes);
+        long expired = _commitStall.Sample(_resolved, _resolved + _pending.Count, timeout, _isApplyLagging, bytes);
         bool hasExpired = expired > _resolved;
         for (; _resolved < expired && _pending.TryAbandon(out TWaiter late); _resolved++)
             _host.OnLost(late, ProposalFate.Unknown);
 
         // The proposals in Forwarding were made after those in _pending, so they must not time out first.
-        hasExpired |= Forwarding.Expire(timeout, isPaused: _holdsBack || _pending.Count > 0, bytes);
-        hasExpired |= Reads.Expire(timeout, isPaused: _holdsBack);
+        hasExpired |= Forwarding.Expire(timeout, isPaused: _isApplyLagging || _pending.Count > 0, bytes);
+        hasExpired |= Reads.Expire(timeout, isPaused: _isApplyLagging);
         if (hasExpired)
             Volatile.Write(ref _timeouts, _timeouts + 1);
     }

@@ -16,18 +16,18 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
     private const long Nobody = -1;
 
     private readonly List<(int Node, long RepliedAt)> _requests = [];
-    private volatile bool _wants;
-    private long _turn = Nobody;
+    private volatile bool _isRequesting;
+    private long _permittedNode = Nobody;
     private long _endedAt = long.MinValue;
 
     /// <summary>Whether this member requests permission, or has it.</summary>
-    public bool Wants => _wants;
+    public bool IsRequesting => _isRequesting;
 
     /// <summary>The member that has permission, as the leader's messages name it.</summary>
-    public long Turn
+    public long PermittedNode
     {
-        get => Volatile.Read(ref _turn);
-        set => Volatile.Write(ref _turn, value);
+        get => Volatile.Read(ref _permittedNode);
+        set => Volatile.Write(ref _permittedNode, value);
     }
 
     // There is a pause of one heartbeat interval after each snapshot. It lets the leader see the release before the
@@ -40,8 +40,8 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         if (IsPausing)
             return false;
 
-        _wants = true;
-        long turn = Turn;
+        _isRequesting = true;
+        long turn = PermittedNode;
         return turn == 0 || turn == self();
     }
 
@@ -49,26 +49,26 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
     public void Release()
     {
         Volatile.Write(ref _endedAt, time.Milliseconds());
-        _wants = false;
+        _isRequesting = false;
     }
 
     /// <summary>Records the flag in a follower's reply.</summary>
-    public void Record(int node, bool wants)
+    public void Record(int node, bool isRequesting)
     {
-        if (!wants && _requests.Count == 0)
+        if (!isRequesting && _requests.Count == 0)
             return;
 
         int place = _requests.FindIndex(one => one.Node == node);
-        if (!wants && place >= 0)
+        if (!isRequesting && place >= 0)
         {
             _requests.RemoveAt(place);
             _endedAt = place == 0 ? time.Milliseconds() : _endedAt;
         }
-        else if (wants && place < 0)
+        else if (isRequesting && place < 0)
         {
             _requests.Add((node, time.Milliseconds()));
         }
-        else if (wants)
+        else if (isRequesting)
         {
             _requests[place] = (node, time.Milliseconds());
         }
@@ -80,10 +80,10 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         // A member that stops replying loses its place, so that it cannot block the others.
         long limit = time.Milliseconds() - (long)server.Options.ElectionTimeout.TotalMilliseconds;
         _requests.RemoveAll(one => one.RepliedAt < limit);
-        Turn = Turn == self() && _wants ? Turn
+        PermittedNode = PermittedNode == self() && _isRequesting ? PermittedNode
             : IsPausing ? Nobody
             : _requests.Count > 0 ? _requests[0].Node
-            : _wants && !server.IsSendingSnapshot ? self()
+            : _isRequesting && !server.IsSendingSnapshot ? self()
             : Nobody;
     }
 }

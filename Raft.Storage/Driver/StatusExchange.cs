@@ -15,17 +15,17 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
     public long Time => clocks.LocalTime;
 
     /// <summary>The flags that this member sends to its leader.</summary>
-    public PeerStatusFlags Own => (disk.IsFull ? PeerStatusFlags.DiskIsFull : PeerStatusFlags.None)
-        | (rotation is { Wants: true } ? PeerStatusFlags.WantsToSave : PeerStatusFlags.None);
+    public PeerStatusFlags OwnFlags => (disk.IsFull ? PeerStatusFlags.DiskIsFull : PeerStatusFlags.None)
+        | (rotation is { IsRequesting: true } ? PeerStatusFlags.WantsToSave : PeerStatusFlags.None);
 
     /// <summary>The member that the leader allows to take a snapshot; 0 if all may.</summary>
-    public long SaveTurn
+    public long SnapshotPermit
     {
-        get => rotation?.Turn ?? 0;
+        get => rotation?.PermittedNode ?? 0;
         set
         {
             if (rotation is not null)
-                rotation.Turn = value;
+                rotation.PermittedNode = value;
         }
     }
 
@@ -33,10 +33,10 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
     public void Record(int member, long time, ClusterConfiguration members) => clocks.Record(member, time, members);
 
     /// <summary>Records the flags in a follower's reply.</summary>
-    public void Record(int member, PeerStatusFlags signs)
+    public void Record(int member, PeerStatusFlags flags)
     {
-        disk.Record(member, signs.HasFlag(PeerStatusFlags.DiskIsFull));
-        rotation?.Record(member, signs.HasFlag(PeerStatusFlags.WantsToSave));
+        disk.Record(member, flags.HasFlag(PeerStatusFlags.DiskIsFull));
+        rotation?.Record(member, flags.HasFlag(PeerStatusFlags.WantsToSave));
     }
 
     /// <summary>

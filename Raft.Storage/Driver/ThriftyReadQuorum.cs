@@ -13,13 +13,13 @@ namespace Raft.Storage.LowLevel;
 /// that a later heartbeat replaces is lost.
 /// </remarks>
 /// <param name="time">Monotonic clock.</param>
-/// <param name="due">Called outside the lock when the held heartbeats are due (<see cref="TryRelease"/>).</param>
-internal sealed class ThriftyReadQuorum(TimeProvider time, Action due)
+/// <param name="onDue">Called outside the lock when the held heartbeats are due (<see cref="TryRelease"/>).</param>
+internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 {
     private static readonly TimeSpan HoldTime = TimeSpan.FromMilliseconds(1);
 
     private readonly List<Voter> _voters = [];
-    private readonly OneShotTimer _timer = new(time, due);
+    private readonly OneShotTimer _timer = new(time, onDue);
     private long _answered;
 
     /// <summary>Holds a message back if it is a heartbeat that is not needed now. False if it must be sent.</summary>

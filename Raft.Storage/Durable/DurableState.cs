@@ -71,8 +71,8 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
             return false;
 
         // Terms never decrease along a log. Only a forced recovery can replace entries that were committed.
-        return entry.Index == _checkpoint.Index ? entry.Term == _checkpoint.Term || Diverged(entry)
-            : entry.Term <= _checkpoint.Term || Diverged(entry);
+        return entry.Index == _checkpoint.Index ? entry.Term == _checkpoint.Term || ThrowMismatch(entry)
+            : entry.Term <= _checkpoint.Term || ThrowMismatch(entry);
     }
 
     /// <summary>
@@ -134,7 +134,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
     private static InvalidOperationException Mismatch(string reason) => new(
         $"The state machine's database does not match the log: {reason}. Delete the database; the node rebuilds it.");
 
-    private bool Diverged(EntryId entry) =>
+    private bool ThrowMismatch(EntryId entry) =>
         throw Mismatch($"it ends with entry {_checkpoint}, but the log has entry {entry}");
 
     private void Store(EntryId last)

@@ -69,7 +69,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
         if (_node is not { } node)
             return;
 
-        await Task.WhenAny(_startRequested.Task, node.Called).ConfigureAwait(false);
+        await Task.WhenAny(_startRequested.Task, node.FirstCall).ConfigureAwait(false);
         try
         {
             await Task.Run(node.Open).ConfigureAwait(false);

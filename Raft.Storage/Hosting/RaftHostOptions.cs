@@ -95,7 +95,7 @@ public sealed class RaftHostOptions
     }
 
     /// <exception cref="ArgumentException">A setting is missing or wrong; the exception names it.</exception>
-    internal RaftNodeOptions ForNode(ILoggerFactory loggers)
+    internal RaftNodeOptions ToNodeOptions(ILoggerFactory loggers)
     {
         RaftNodeOptions node = new()
         {
@@ -113,13 +113,13 @@ public sealed class RaftHostOptions
         };
         node = node with
         {
-            Timeout = Time(Timeout, nameof(Timeout)) ?? node.Timeout,
+            Timeout = CheckedDuration(Timeout, nameof(Timeout)) ?? node.Timeout,
             ScrubInterval = ScrubInterval ?? node.ScrubInterval,
             DigestInterval = DigestInterval ?? node.DigestInterval,
             Raft = node.Raft with
             {
-                ElectionTimeout = Time(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,
-                HeartbeatInterval = Time(HeartbeatInterval, nameof(HeartbeatInterval)) ?? node.Raft.HeartbeatInterval,
+                ElectionTimeout = CheckedDuration(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,
+                HeartbeatInterval = CheckedDuration(HeartbeatInterval, nameof(HeartbeatInterval)) ?? node.Raft.HeartbeatInterval,
             },
         };
         if (SnapshotInterval is { } interval)
@@ -141,7 +141,7 @@ public sealed class RaftHostOptions
         X509Certificate2Collection authorities = [];
         authorities.ImportFromPemFile(authoritiesFile);
         if (authorities.Count == 0)
-            throw Wrong(nameof(AuthoritiesFile), $"there is no PEM certificate in '{authoritiesFile}'");
+            throw Invalid(nameof(AuthoritiesFile), $"there is no PEM certificate in '{authoritiesFile}'");
 
         X509Certificate2 certificate = X509Certificate2.CreateFromPemFile(certificateFile, keyFile);
         X509Certificate2Collection chain = [];
@@ -157,14 +157,14 @@ public sealed class RaftHostOptions
 
     private static IPEndPoint Endpoint(string text) =>
         IPEndPoint.TryParse(text, out IPEndPoint? endpoint) && endpoint.Port > 0 ? endpoint
-            : throw Wrong(nameof(Listen), $"'{text}' is not a network address and port, such as 0.0.0.0:7000");
+            : throw Invalid(nameof(Listen), $"'{text}' is not a network address and port, such as 0.0.0.0:7000");
 
     /// <summary>Configuration parses "10" as ten days, which is certainly a mistake here.</summary>
-    private static TimeSpan? Time(TimeSpan? time, string option) => time is null || time < TimeSpan.FromDays(1) ? time
-        : throw Wrong(option, $"{time} is a day or more; ten seconds are 00:00:10");
+    private static TimeSpan? CheckedDuration(TimeSpan? time, string option) => time is null || time < TimeSpan.FromDays(1) ? time
+        : throw Invalid(option, $"{time} is a day or more; ten seconds are 00:00:10");
 
-    private static ArgumentException Missing(string option) => Wrong(option, "it is not set");
+    private static ArgumentException Missing(string option) => Invalid(option, "it is not set");
 
-    private static ArgumentException Wrong(string option, string reason) =>
+    private static ArgumentException Invalid(string option, string reason) =>
         new($"{option} of the Raft node: {reason}.");
 }

@@ -44,7 +44,7 @@ public static class RaftServiceCollectionExtensions
         {
             RaftHostOptions options = provider.GetRequiredService<IOptionsMonitor<RaftHostOptions>>().Get(name);
             return provider.GetRequiredKeyedService<HostedNode<TResult>>(name).Create(
-                options.ForNode(provider.GetRequiredService<ILoggerFactory>()),
+                options.ToNodeOptions(provider.GetRequiredService<ILoggerFactory>()),
                 provider.GetRequiredKeyedService<TStateMachine>(name), options.StopsHost);
         });
         services.AddSingleton<IHostedService>(provider =>

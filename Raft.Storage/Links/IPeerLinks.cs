@@ -30,7 +30,7 @@ internal interface IPeerLink
     /// The size above which a forwarded proposal uses a separate connection, so that it does not delay this node's
     /// acknowledgements to the leader.
     /// </summary>
-    int LongProposal { get; }
+    int LargeProposalBytes { get; }
 
     /// <summary>Opens a separate connection for large frames; null if the member does not accept one.</summary>
     IFrameLane? OpenLane();

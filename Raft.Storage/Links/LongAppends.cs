@@ -14,8 +14,8 @@ namespace Raft.Storage.LowLevel;
 /// acknowledges it again. If the lane breaks, the reply to the next heartbeat shows Raft what is missing.
 /// </remarks>
 /// <param name="open">Opens the lane; returns null if the peer does not accept one.</param>
-/// <param name="length">The frame size from which an append is large.</param>
-internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposable
+/// <param name="minLargeBytes">The frame size from which an append is large.</param>
+internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : IDisposable
 {
     private IFrameLane? _lane;
 
@@ -30,17 +30,17 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
     /// Sends an append over the lane if it is large or follows a large one. Returns what the main connection sends.
     /// </summary>
     /// <param name="message">The append that Raft wants to send.</param>
-    /// <param name="saveTurn">The node that may save a snapshot; sent with every append.</param>
-    public AppendRequest Route(in AppendRequest message, long saveTurn)
+    /// <param name="snapshotPermit">The node that may save a snapshot; sent with every append.</param>
+    public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
         if (IsInFlight && message.Term == _first.Term && message.Previous.Index >= _first.Previous.Index)
         {
             bool isLater = message.Previous.Index >= _last.Index && !message.Entries.IsEmpty;
-            Send(_lane!, isLater ? message : HeartbeatFor(message, _last), saveTurn);
+            Send(_lane!, isLater ? message : HeartbeatFor(message, _last), snapshotPermit);
             return HeartbeatFor(message, _first.Previous);
         }
 
-        if (PeerCodec.LengthOf(message) < length)
+        if (PeerCodec.LengthOf(message) < minLargeBytes)
             return message;
 
         if (IsInFlight || _lane is not { HasEnded: false })
@@ -54,7 +54,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
 
         _first = message with { Entries = default };
         _last = message.Entries.Span[^1].Id;
-        Send(_lane, message, saveTurn);
+        Send(_lane, message, snapshotPermit);
         return HeartbeatFor(message, _first.Previous);
     }
 
@@ -71,9 +71,9 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int length) : IDisposa
 
     public void Dispose() => _lane?.Dispose();
 
-    private static void Send(IFrameLane lane, in AppendRequest message, long saveTurn)
+    private static void Send(IFrameLane lane, in AppendRequest message, long snapshotPermit)
     {
-        (byte[] head, byte[] tail) = PeerCodec.Frame(message, saveTurn);
+        (byte[] head, byte[] tail) = PeerCodec.Frame(message, snapshotPermit);
         lane.Send(head, message.Entries.IsEmpty ? default : message.Entries.Span[^1].Payload, tail);
     }
 

@@ -21,7 +21,7 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     public IEnumerable<Raft.Core.Member> Others => members.Where(member => member.Id != self);
 
     /// <summary>This node's address in the configuration if it differs from the current one; otherwise null.</summary>
-    public string? Former
+    public string? FormerOwnAddress
     {
         get
         {
@@ -33,7 +33,7 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     /// <summary>A member's likely addresses, in the order in which to try them.</summary>
     /// <param name="member">Another member.</param>
     /// <param name="announced">The address that it announced; null if it has no inbound connection.</param>
-    public IReadOnlyList<string> Of(Raft.Core.Member member, string? announced) =>
+    public IReadOnlyList<string> LikelyAddressesOf(Raft.Core.Member member, string? announced) =>
     [
         .. Distinct([announced, AddressOnOwnHost(member), member.Address])
             .Where(address => !HostPort.AreSame(address, own)) // no peer can be at this node's own address
@@ -44,10 +44,10 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     /// All known addresses except those of this node and of connected members. They are worth trying for an unreachable
     /// member, because members may have swapped addresses.
     /// </summary>
-    /// <param name="named">Addresses from the operator.</param>
+    /// <param name="seeds">Addresses from the operator.</param>
     /// <param name="taken">The addresses of connected members.</param>
-    public IReadOnlyList<string> All(IEnumerable<string> named, IEnumerable<string> taken) =>
-        Distinct([.. named, .. members.Select(member => member.Address)])
+    public IReadOnlyList<string> FallbackAddresses(IEnumerable<string> seeds, IEnumerable<string> taken) =>
+        Distinct([.. seeds, .. members.Select(member => member.Address)])
             .Where(address => !taken.Append(own).Any(other => HostPort.AreSame(address, other)))
             .ToArray();
 
@@ -57,7 +57,7 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     /// </summary>
     private string? AddressOnOwnHost(Raft.Core.Member member)
     {
-        if (Former is not { } former)
+        if (FormerOwnAddress is not { } former)
             return null;
 
         ((string before, _), (string now, _)) = (HostPort.Parse(former), HostPort.Parse(own));

@@ -76,8 +76,8 @@ internal static class PeerCodec
                 .Put(m.Message.StoreId).Put(m.Time).End());
 
     /// <summary>Writes an append, followed by the id of the node that may save a snapshot now.</summary>
-    public static void Write(IFrameQueue queue, in AppendRequest message, long saveTurn) =>
-        queue.Append(LengthOf(message), (Message: message, SaveTurn: saveTurn), static (span, in m) =>
+    public static void Write(IFrameQueue queue, in AppendRequest message, long snapshotPermit) =>
+        queue.Append(LengthOf(message), (Message: message, SaveTurn: snapshotPermit), static (span, in m) =>
     {
         ReadOnlySpan<byte> last = LastPayload(m.Message);
         int tail = TailSize(m.Message);
@@ -100,19 +100,19 @@ internal static class PeerCodec
     /// <summary>
     /// Encodes the parts of a frame before and after its last entry's payload, which can then be sent without a copy.
     /// </summary>
-    public static (byte[] Head, byte[] Tail) Frame(in AppendRequest message, long saveTurn)
+    public static (byte[] Head, byte[] Tail) Frame(in AppendRequest message, long snapshotPermit)
     {
         int length = LengthOf(message);
         byte[] tail = new byte[TailSize(message)];
         byte[] head = new byte[length - LastPayload(message).Length - tail.Length];
         WriteHead(head, message, length);
-        WriteTail(tail, message, saveTurn);
+        WriteTail(tail, message, snapshotPermit);
         return (head, tail);
     }
 
     /// <summary>Writes an append reply, followed by the sender's wall clock and status flags.</summary>
-    public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerStatusFlags signs) =>
-        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8, (Message: message, Time: time, Signs: (long)signs),
+    public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerStatusFlags flags) =>
+        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8, (Message: message, Time: time, Signs: (long)flags),
             static (span, in m) =>
             Begin(span, PeerFrame.AppendReply).Put(m.Message.Term)
                 .Put(Flags(m.Message.Success, m.Message.Success && m.Message.IsQuiet))
@@ -202,10 +202,10 @@ internal static class PeerCodec
             entries[i] = new LogEntry(new EntryId(entryTerm, previous.Index + 1 + i), (EntryType)type, time, payload);
         }
 
-        EntryId acknowledged = new(reader.LongIfAny(), reader.LongIfAny());
+        EntryId acknowledged = new(reader.OptionalLong(), reader.OptionalLong());
         return new AppendRequest(term, leader, previous, committed, round,
             entries.AsMemory(0, count))
-        { Acknowledged = acknowledged, QuietFor = new TimeSpan(reader.LongBehind(sizeof(long))) };
+        { Acknowledged = acknowledged, QuietFor = new TimeSpan(reader.PeekLongAt(sizeof(long))) };
     }
 
     public static AppendReply ReadAppendReply(ref ByteReader reader)
@@ -257,9 +257,9 @@ internal static class PeerCodec
         AppendTailSize + (m.QuietFor > TimeSpan.Zero ? sizeof(long) : 0);
 
     /// <summary>Writes the fields after the entries, which older releases ignore.</summary>
-    private static void WriteTail(Span<byte> tail, in AppendRequest m, long saveTurn)
+    private static void WriteTail(Span<byte> tail, in AppendRequest m, long snapshotPermit)
     {
-        ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(saveTurn);
+        ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(snapshotPermit);
         (m.QuietFor > TimeSpan.Zero ? writer.Put(m.QuietFor.Ticks) : writer).End();
     }
 

@@ -95,7 +95,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
 
     LongAppends IPeerLink.Appends => _appends;
 
-    int IPeerLink.LongProposal => 1024 * 1024;
+    int IPeerLink.LargeProposalBytes => 1024 * 1024;
 
     private SendQueue? ActiveQueue => _outbound ?? _inbound;
 

@@ -122,14 +122,14 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
     }
 
     /// <summary>The addresses to try for a node that is at none of its likely ones. Thread-safe.</summary>
-    internal IReadOnlyList<string> FallbackAddresses(PeerLink lost) => _addresses.All(
+    internal IReadOnlyList<string> FallbackAddresses(PeerLink lost) => _addresses.FallbackAddresses(
         host.SeedAddresses, _links.Where(link => link != lost && link.IsConnected).Select(link => link.Address));
 
     private void Rebuild()
     {
         PeerAddressBook book = _addresses;
         Dictionary<int, IReadOnlyList<string>> wanted = book.Others.ToDictionary(
-            member => member.Id, member => book.Of(member, AnnouncedBy(member.Id)));
+            member => member.Id, member => book.LikelyAddressesOf(member, AnnouncedBy(member.Id)));
         foreach ((int id, InboundPeer peer) in _inbound)
             wanted.TryAdd(id, peer.Address is { } address ? [address] : []);
 

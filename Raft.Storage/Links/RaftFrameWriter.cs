@@ -20,7 +20,7 @@ public sealed class RaftFrameWriter(IBufferWriter<byte> destination)
     public void Write(in VoteReply message) => PeerCodec.Write(_queue, message, time: 0);
 
     /// <inheritdoc cref="Write(in VoteRequest)"/>
-    public void Write(in AppendRequest message) => PeerCodec.Write(_queue, message, saveTurn: 0);
+    public void Write(in AppendRequest message) => PeerCodec.Write(_queue, message, snapshotPermit: 0);
 
     /// <inheritdoc cref="Write(in VoteRequest)"/>
     public void Write(in AppendReply message) => PeerCodec.Write(_queue, message, time: 0, PeerStatusFlags.None);

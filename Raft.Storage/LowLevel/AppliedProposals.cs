@@ -25,7 +25,7 @@ public sealed class AppliedProposals
     private readonly SortedDictionary<int, List<ProposalId>> _sessions = [];
 
     /// <summary>Whether any proposal is recorded.</summary>
-    public bool IsAny => _sessions.Count > 0;
+    public bool HasRecords => _sessions.Count > 0;
 
     /// <summary>
     /// Records an applied entry. Call it for every entry; those without a sequence number are ignored.

@@ -29,10 +29,10 @@ public sealed class DiskBudget
     private readonly ILogger _logger;
     private readonly HashSet<int> _fullMembers = [];
     private ReplicaFiles? _files;
-    private long _size;
+    private long _diskSize;
     private long _neededBesideLog;
     private long _logSize;
-    private volatile bool _isNarrow;
+    private volatile bool _isLimitedByDisk;
     private volatile bool _isFilling;
 
     // Whether so many followers report a full disk that the other voters are no majority.
@@ -54,30 +54,30 @@ public sealed class DiskBudget
         {
             long free = Log.FreeBytes;
             long available = free > long.MaxValue / 2 ? free
-                : free + _files!.Snapshots.Unfinished + Log.FileSize - _files.Snapshots.Size - Reserve;
+                : free + _files!.Snapshots.UnfinishedBytes + Log.FileSize - _files.Snapshots.Size - Reserve;
             return Math.Min(_maxLogBytes(), Math.Max(available / 3, Reserve / 2));
         }
     }
 
     /// <summary>Whether the disk space, and not the configuration, limits the log. Thread-safe.</summary>
-    internal bool IsNarrow => _isNarrow;
+    internal bool IsLimitedByDisk => _isLimitedByDisk;
 
     /// <summary>Whether the log fills a small disk so fast that the next check is due soon. Thread-safe.</summary>
     internal bool IsFilling => _isFilling;
 
     /// <summary>Whether this member's disk is too full for more data. Thread-safe.</summary>
-    public bool IsFull => Log.FreeBytes < Needed;
+    public bool IsFull => Log.FreeBytes < RequiredFreeBytes;
 
     /// <summary>
     /// The space that is kept free when writes that add data are refused: a sixteenth of the disk, and at most 64 MB.
     /// </summary>
-    private long Reserve => Math.Clamp(_size / 16, Megabyte, 64 * Megabyte);
+    private long Reserve => Math.Clamp(_diskSize / 16, Megabyte, 64 * Megabyte);
 
     /// <summary>
     /// The free space below which writes that add data are refused: the reserve plus the space for the next snapshot,
     /// which may grow by the size of the whole log.
     /// </summary>
-    private long Needed => Volatile.Read(ref _neededBesideLog) + Log.FileSize - _files!.Snapshots.Unfinished;
+    private long RequiredFreeBytes => Volatile.Read(ref _neededBesideLog) + Log.FileSize - _files!.Snapshots.UnfinishedBytes;
 
     private RaftLog Log => _files!.Log!;
 
@@ -89,11 +89,11 @@ public sealed class DiskBudget
     internal RaftLogOptions Begin(ReplicaFiles files, RaftLogOptions log)
     {
         _files = files;
-        _size = files.DiskSize;
+        _diskSize = files.DiskSize;
         files.Snapshots.Reserve = Reserve / 2;
         return log with
         {
-            SegmentBytes = (int)Math.Clamp(_size / 32, Megabyte, log.SegmentBytes),
+            SegmentBytes = (int)Math.Clamp(_diskSize / 32, Megabyte, log.SegmentBytes),
             Reserve = Reserve / 8,
         };
     }
@@ -104,11 +104,11 @@ public sealed class DiskBudget
         if (_lacksMajority)
             return false;
 
-        if (Log.FreeBytes - bytes >= Needed)
+        if (Log.FreeBytes - bytes >= RequiredFreeBytes)
             return true;
 
         Measure(); // recent entries may have replaced data, instead of adding to it
-        return Log.FreeBytes - bytes >= Needed;
+        return Log.FreeBytes - bytes >= RequiredFreeBytes;
     }
 
     /// <summary>Whether the leader may append an entry of this size that adds no data, such as a deletion.</summary>
@@ -143,8 +143,8 @@ public sealed class DiskBudget
         Measure();
         long size = Log.FileSize;
         long limit = LogLimit;
-        _isNarrow = limit < _maxLogBytes();
-        _isFilling = _isNarrow && size - _logSize > limit / 64;
+        _isLimitedByDisk = limit < _maxLogBytes();
+        _isFilling = _isLimitedByDisk && size - _logSize > limit / 64;
         _logSize = size;
         if (server.Role != RaftRole.Leader)
             _fullMembers.Clear();

@@ -34,7 +34,7 @@ public interface ISnapshotFormat
     AppliedProposals Proposals { get; }
 
     /// <summary>Why no snapshot may be taken now, or null. Read by any thread.</summary>
-    string? Obstacle => null;
+    string? BlockedReason => null;
 
     /// <summary>
     /// Whether a snapshot from the leader is verified and loaded on a background thread. The apply loop then keeps

@@ -30,7 +30,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private readonly IReplicaHost _host;
     private INodeClock? _clock;
     private TimeSpan _stopTimeout;
-    private long _housekeptAt;
+    private long _lastHousekeepingAt;
     private bool _isStopped;
 
     private protected RaftReplica(ReplicaOptions options, IReplicaHost host, ApplyLoop loop, ISnapshotFormat format)
@@ -282,11 +282,11 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         SocketLoop.ReplaceStalledThreads(LongestInlineWork);
         AdvanceTime();
         long now = _options.TimeProvider.Milliseconds();
-        if (IsStarted && (now - _housekeptAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
+        if (IsStarted && (now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
         {
-            _housekeptAt = now;
+            _lastHousekeepingAt = now;
             Files!.Log!.LookForRoom();
-            Step(KeepHouse);
+            Step(RunHousekeeping);
         }
 
         Snapshots.TakeIfDue();
@@ -322,7 +322,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
 
-    private void KeepHouse(RaftServer server)
+    private void RunHousekeeping(RaftServer server)
     {
         Disk.Check(server, canSave: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)

@@ -96,7 +96,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// Within a step: whether proposals are queued or forwarded. To keep their order, a new one must then go through
     /// <see cref="Forward"/> even on the leader.
     /// </summary>
-    public bool IsForwarding => Driver.Forwarding.IsAny;
+    public bool IsForwarding => Driver.Forwarding.HasProposals;
 
     /// <summary>Within a step: the size of the proposals that are queued or forwarded.</summary>
     public long ForwardedBytes => Driver.Forwarding.Bytes;
@@ -231,7 +231,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     internal override void OnApplied() => Driver.OnApplied();
 
     internal override void FailProposalsInSnapshot(EntryId last, AppliedProposals applied) =>
-        Driver.Forwarding.FailHeldBySnapshot(last, applied.Latest(Session));
+        Driver.Forwarding.FailCoveredBySnapshot(last, applied.Latest(Session));
 
     private protected override void StartDriver(Func<IRaftCallbacks, RaftServer> create) =>
         Driver.Start(Files!, create);

@@ -121,17 +121,17 @@ public sealed class ReplicaFiles : IDisposable
     /// <param name="isFounding">
     /// Whether this member bootstraps the cluster, so that a restart after a crash resumes the bootstrap.
     /// </param>
-    public void Enter(string clusterId, int nodeId, bool isFounding) =>
+    public void SaveIdentity(string clusterId, int nodeId, bool isFounding) =>
         MetadataFile.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
 
     /// <summary>Durably records that the bootstrap is complete.</summary>
-    public void Founded() => MetadataFile.Save(Identity with { IsFounding = false });
+    public void MarkBootstrapComplete() => MetadataFile.Save(Identity with { IsFounding = false });
 
     /// <summary>Durably records the oldest protocol version that the cluster accepts.</summary>
     internal void RequireProtocol(int version) => MetadataFile.Save(Identity with { RequiredProtocol = version });
 
     /// <summary>Durably records the term and the vote.</summary>
-    public void Vote(long term, int votedFor) => MetadataFile.Save(Identity with { Term = term, VotedFor = votedFor });
+    public void SaveTermAndVote(long term, int votedFor) => MetadataFile.Save(Identity with { Term = term, VotedFor = votedFor });
 
     /// <summary>Recovers the log, or creates it.</summary>
     /// <param name="settings">Adjusts the log's settings.</param>

@@ -28,7 +28,7 @@ public sealed class SnapshotManager
     private const int RetryFactor = 4;
 
     // The log may grow to this multiple of its size limit while a follower receives the latest snapshot.
-    private const int TransferAllowance = 4;
+    private const int TransferLimitFactor = 4;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
@@ -170,7 +170,7 @@ public sealed class SnapshotManager
     {
         _logSizeBefore = Math.Min(_logSizeBefore, size);
         long growth = size - _logSizeBefore;
-        if ((growth < interval && !_replica.Disk.IsNarrow) || !MayRetry())
+        if ((growth < interval && !_replica.Disk.IsLimitedByDisk) || !MayRetry())
             return false;
 
         long limit = _replica.Disk.LogLimit;
@@ -185,7 +185,7 @@ public sealed class SnapshotManager
     private bool ExceedsLimit(long size)
     {
         long limit = _replica.Disk.LogLimit;
-        long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferAllowance * limit;
+        long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferLimitFactor * limit;
         return size > limit && MayRetry()
             && (size > hardLimit || !_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false));
     }
@@ -215,13 +215,13 @@ public sealed class SnapshotManager
         || _format.MaxSnapshotBytes < _sizeAtFailure / 16 * 15;
 
     /// <summary>Why no snapshot can be taken now, or null.</summary>
-    private string? Obstacle() => _isInstalling || (_replica.Files is { IsMember: true } && !_replica.IsStarted)
+    private string? GetBlockedReason() => _isInstalling || (_replica.Files is { IsMember: true } && !_replica.IsStarted)
         ? Loading
-        : _format.Obstacle ?? (_loop.AppliedIndex == 0 ? "nothing has been applied yet" : null);
+        : _format.BlockedReason ?? (_loop.AppliedIndex == 0 ? "nothing has been applied yet" : null);
 
     private Task<string?> Begin(bool keepsTail)
     {
-        if (Obstacle() is { } obstacle)
+        if (GetBlockedReason() is { } obstacle)
             return Task.FromResult<string?>(obstacle);
 
         if (Interlocked.Exchange(ref _isBusy, 1) != 0)
@@ -238,14 +238,14 @@ public sealed class SnapshotManager
     {
         EntryId last = _loop.LastApplied;
         ClusterConfiguration members = _replica.ConfigurationAt(last.Index);
-        if ((members.UsedIds.Count == 0 ? Stopped : Obstacle()) is { } obstacle)
+        if ((members.UsedIds.Count == 0 ? Stopped : GetBlockedReason()) is { } obstacle)
         {
             End(done, obstacle);
             return;
         }
 
         InProgress = last;
-        Store.IsTakenObsolete = false;
+        Store.IsLocalSnapshotObsolete = false;
         _logSizeBefore = _replica.Files!.Log!.FileSize;
         _capturedTime = _loop.ClusterTime;
         SnapshotCapture capture = _format.Capture(last, _loop.ClusterTime, members);
@@ -305,7 +305,7 @@ public sealed class SnapshotManager
             {
                 _replica.Step(server =>
                 {
-                    if (Store.IsTakenObsolete)
+                    if (Store.IsLocalSnapshotObsolete)
                         return;
 
                     _replica.Files!.Log!.SnapshotTime = _capturedTime;
@@ -355,7 +355,7 @@ public sealed class SnapshotManager
     {
         SnapshotId id = snapshot.Id;
         _loop.IsInstallingSnapshot = true;
-        Store.IsTakenObsolete = _replica.Digests.IsDiverged;
+        Store.IsLocalSnapshotObsolete = _replica.Digests.IsDiverged;
         _format.OnInstallStarted();
         if (id.Size == 0)
             EndInstall(id, StoreMetadata(snapshot));

@@ -27,7 +27,7 @@ internal sealed class AddressVerifier(MembershipContext context)
         }
 
         string Advice(string problem) =>
-            $"address {address} {problem}: set {context.Terms.Address} to where the other nodes reach this one";
+            $"address {address} {problem}: set {context.SettingNames.Address} to where the other nodes reach this one";
     }
 
     /// <summary>Whether a registered address belongs to a joining node, which may use another name for it.</summary>

@@ -96,7 +96,7 @@ public sealed class ClusterMembership : IDisposable
     public IReadOnlyList<string> ForeignClusterWarnings => _foreignClusters.Warnings;
 
     /// <summary>Why the node has not formed or joined its cluster yet; null if it has, or nothing is known.</summary>
-    internal string? Obstacle => _joiner.LastFailure ?? _formation.Obstacle;
+    internal string? WaitReason => _joiner.LastFailure ?? _formation.WaitReason;
 
     /// <summary>Completes when cluster formation has ended, at the latest soon after <see cref="Dispose"/>.</summary>
     internal Task Formation { get; private set; } = Task.CompletedTask;

@@ -15,5 +15,5 @@ public static class MemberExtensions
     internal static bool CanLead(this Member member) => member.IsVoter && member.Role != MemberRole.Witness;
 
     /// <summary>Whether a member has its intended role, rather than waiting for its promotion.</summary>
-    internal static bool HasItsRole(this Member member) => member.IsVoter || member.Role == MemberRole.Learner;
+    internal static bool HasIntendedRole(this Member member) => member.IsVoter || member.Role == MemberRole.Learner;
 }

@@ -61,7 +61,7 @@ internal sealed class MemberRemoval(MembershipContext context)
             await Platform.Delay(RetryInterval).ConfigureAwait(false);
         }
 
-        return $"node {self} is a member of its cluster: {context.Terms.Remove} {self} takes it out";
+        return $"node {self} is a member of its cluster: {context.SettingNames.Remove} {self} takes it out";
     }
 
     /// <inheritdoc cref="ClusterMembership.ArchiveRemovedNode"/>

@@ -32,19 +32,19 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
 
     /// <summary>Tries each address, and each address that a redirect names, at most once.</summary>
     /// <param name="addresses">The addresses of the known members.</param>
-    /// <param name="abandoned">Prevents further attempts, but lets the current attempt finish.</param>
+    /// <param name="stopRetrying">Prevents further attempts, but lets the current attempt finish.</param>
     /// <param name="cancellation">Prevents further attempts, and aborts the current attempt.</param>
     /// <returns>
     /// The reply that settles the request, and its sender. Otherwise the status is Retry if any node may serve a later
     /// attempt, and Denied if none will.
     /// </returns>
     public async Task<(string From, MembershipReply Reply)> SendAsync(
-        IReadOnlyList<string> addresses, CancellationToken abandoned, CancellationToken cancellation)
+        IReadOnlyList<string> addresses, CancellationToken stopRetrying, CancellationToken cancellation)
     {
         Stack<string> candidates = new(addresses.Reverse());
         HashSet<string> tried = new(StringComparer.OrdinalIgnoreCase);
         (string From, MembershipReply Reply) result = ("", new(MembershipStatus.Denied, "no address answered"));
-        while (!abandoned.IsCancellationRequested && !cancellation.IsCancellationRequested
+        while (!stopRetrying.IsCancellationRequested && !cancellation.IsCancellationRequested
             && candidates.TryPop(out string? address))
         {
             // During an election, members may redirect to each other.

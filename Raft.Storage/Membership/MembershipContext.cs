@@ -24,7 +24,7 @@ internal sealed class MembershipContext(
         set => _options = value;
     }
 
-    public MembershipTerms Terms => Options.Terms;
+    public SettingNames SettingNames => Options.SettingNames;
 
     public PeerMesh Mesh => mesh;
 

@@ -60,7 +60,7 @@ public sealed record MembershipOptions
     public TimeSpan JoinTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The program's names for settings and operations, which messages refer to.</summary>
-    public MembershipTerms Terms { get; init; } = new();
+    public SettingNames SettingNames { get; init; } = new();
 
     /// <summary>After this time, the reason why no cluster forms is logged as a warning. Null: never.</summary>
     internal TimeSpan? WarnAfter { get; init; }
@@ -78,7 +78,7 @@ public sealed record MembershipOptions
 /// <param name="Remove">The operation that removes a member.</param>
 /// <param name="Join">The operation that joins a cluster explicitly.</param>
 [Experimental(LowLevelApi.Id)]
-public sealed record MembershipTerms(
+public sealed record SettingNames(
     string Seeds = "Seeds",
     string Address = "Address",
     string ClusterName = "ClusterName",

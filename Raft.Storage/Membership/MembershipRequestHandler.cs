@@ -120,7 +120,7 @@ internal sealed class MembershipRequestHandler(
         return request.Change switch
         {
             MembershipChange.Join when request.ClusterName != context.Options.ClusterName => Refused(
-                ClusterNames.Mismatch(context.Terms, context.Options.ClusterName, request.ClusterName)),
+                ClusterNames.Mismatch(context.SettingNames, context.Options.ClusterName, request.ClusterName)),
             MembershipChange.Register when members.UsedIds.Contains(id) => Refused(IdUsed),
             MembershipChange.Move when HostPort.AreSame(members.Find(id)!.Address, request.Address) => Done(id),
             MembershipChange.TransferLeadership when id == server.NodeId => Done(id),
@@ -151,7 +151,7 @@ internal sealed class MembershipRequestHandler(
 
             ClusterConfiguration members = context.Configuration;
             Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
-            Member[] vacant = [.. members.Members.Where(IsVacant)];
+            Member[] vacant = [.. members.Members.Where(IsIdClaimable)];
             bool[] matches = await Task.WhenAll(vacant.Select(
                 member => verifier.IsSameNodeAsync(member.Address, address, instance))).ConfigureAwait(false);
             registered = [.. vacant.Where((_, i) => matches[i])];
@@ -163,7 +163,7 @@ internal sealed class MembershipRequestHandler(
                 if (Array.Find(registered, member => member.Role == MemberRole.Learner) is { } learner)
                 {
                     return $"address {address} is registered for learner {learner.Id}: "
-                        + $"set {context.Terms.NodeId} to that, or to 0";
+                        + $"set {context.SettingNames.NodeId} to that, or to 0";
                 }
             }
 
@@ -174,7 +174,7 @@ internal sealed class MembershipRequestHandler(
         {
             // Search again: an earlier request of the same node may have added it during the check.
             Member? own = server.Configuration.Members
-                .Where(member => IsVacant(member) && (wanted == 0 || member.Id == wanted)
+                .Where(member => IsIdClaimable(member) && (wanted == 0 || member.Id == wanted)
                     && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
                 .MinBy(member => member.Role != MemberRole.Learner);
             id = own?.Id ?? IdFor(server, request);
@@ -191,7 +191,7 @@ internal sealed class MembershipRequestHandler(
     /// an earlier request. This is safe only for a non-voter: it has cast no vote and counted toward no commit, so an
     /// empty disk loses nothing.
     /// </summary>
-    private bool IsVacant(Member member) => !member.IsVoter && !context.Mesh.IsConnected(member.Id);
+    private bool IsIdClaimable(Member member) => !member.IsVoter && !context.Mesh.IsConnected(member.Id);
 
     /// <summary>
     /// Handles a join from an address that already belongs to a member. If that member is a disconnected non-voter with
@@ -213,7 +213,7 @@ internal sealed class MembershipRequestHandler(
         if (former is null || !isCommitted)
             return false;
 
-        if (IsVacant(former) && former.Role == request.Role)
+        if (IsIdClaimable(former) && former.Role == request.Role)
         {
             reply(Done(former.Id));
             return true;
@@ -233,7 +233,7 @@ internal sealed class MembershipRequestHandler(
 
     private async Task<string?> CheckRemovalAsync(int id) =>
         await QuorumCheck.RunAsync(context, id).ConfigureAwait(false) is { } objection
-            ? $"{objection}, or force it: {context.Terms.Remove} {id} FORCE"
+            ? $"{objection}, or force it: {context.SettingNames.Remove} {id} FORCE"
             : null;
 
     private async Task TransferAsync(int id, Action<MembershipReply> reply) =>

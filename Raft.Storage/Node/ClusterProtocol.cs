@@ -20,14 +20,14 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
 {
     private readonly Dictionary<int, IFrameQueue> _notified = [];
     private ReplicaFiles? _files;
-    private volatile int _stored;
+    private volatile int _required;
 
     /// <summary>The version that this node speaks, and the oldest that it accepts from a peer.</summary>
     public ProtocolRange Range => new(
-        Math.Max(_stored, offered), Math.Max(_stored, Math.Min(offered, NodeCodec.HeadersVersion)));
+        Math.Max(_required, offered), Math.Max(_required, Math.Min(offered, NodeCodec.HeadersVersion)));
 
     /// <summary>Whether all members understand escaped payloads (<see cref="TokenEntry.Escape"/>).</summary>
-    public bool AllowsEscapes => _stored >= NodeCodec.EscapesVersion;
+    public bool AllowsEscapes => _required >= NodeCodec.EscapesVersion;
 
     /// <summary>Loads the required version.</summary>
     /// <exception cref="StorageException">The required version is newer than this release supports.</exception>
@@ -41,11 +41,11 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
                 + $"{NodeCodec.Version}. Start the newer release.");
         }
 
-        (_files, _stored) = (files, required);
+        (_files, _required) = (files, required);
     }
 
     /// <summary>Whether this node, or a member that it is connected to, is known to prevent the upgrade.</summary>
-    public bool IsHeldBack(ClusterConfiguration members) => Range.Spoken < NodeCodec.Version
+    public bool IsUpgradeBlocked(ClusterConfiguration members) => Range.Announced < NodeCodec.Version
         || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and < NodeCodec.Version);
 
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
@@ -53,20 +53,20 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     /// <param name="isBootstrapping">Whether initial members, of unknown versions, have yet to join.</param>
     public void Update(RaftServer server, bool isBootstrapping)
     {
-        if (_stored < NodeCodec.Version && offered >= NodeCodec.Version && server.Role == RaftRole.Leader
+        if (_required < NodeCodec.Version && offered >= NodeCodec.Version && server.Role == RaftRole.Leader
             && !isBootstrapping && AreAllCurrent(server))
         {
             Require(NodeCodec.Version);
         }
 
-        if (_stored == 0)
+        if (_required == 0)
             return;
 
         foreach (Member member in server.Configuration.Members)
         {
             if (network.LinkTo(member.Id)?.Queue is { } queue && _notified.GetValueOrDefault(member.Id) != queue)
             {
-                NodeCodec.WriteProtocol(queue, PeerFrame.ProtocolRequired, _stored);
+                NodeCodec.WriteProtocol(queue, PeerFrame.ProtocolRequired, _required);
                 _notified[member.Id] = queue;
             }
         }
@@ -79,11 +79,11 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
         if (version > NodeCodec.Version)
             throw new FormatException($"The peer requires protocol {version}, which this release does not speak.");
 
-        if (version <= _stored)
+        if (version <= _required)
             return;
 
         _files!.RequireProtocol(version);
-        _stored = version;
+        _required = version;
         _notified.Clear();
         logger.LogInformation("All members speak protocol {Version}; older releases are refused from now on", version);
     }
@@ -93,12 +93,12 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
 }
 
 /// <summary>The protocol versions of a node.</summary>
-/// <param name="Spoken">The version that it announces.</param>
+/// <param name="Announced">The version that it announces.</param>
 /// <param name="Required">The oldest version that it accepts from a peer.</param>
-internal readonly record struct ProtocolRange(int Spoken, int Required)
+internal readonly record struct ProtocolRange(int Announced, int Required)
 {
     /// <summary>Why this node refuses a peer with the given version; null if it accepts the peer.</summary>
-    public string? RefusalOf(int version) => version >= Required ? null
+    public string? GetRefusalReason(int version) => version >= Required ? null
         : $"it speaks protocol {version} (an older release of Raft.Storage, or "
             + $"{nameof(RaftNodeOptions.AllowDowngrade)} is set), and this cluster requires protocol {Required}";
 }

@@ -13,7 +13,7 @@ internal interface INodeHost : IPeerReceiver
     NodeAnswer Admit(in Greeting greeting);
 
     /// <summary>Handles a membership request.</summary>
-    Task<NodeAnswer> DecideAsync(MembershipFrame question);
+    Task<NodeAnswer> HandleRequestAsync(MembershipFrame request);
 
     /// <summary>Called when an admitted peer has connected.</summary>
     /// <param name="from">The peer.</param>
@@ -24,5 +24,5 @@ internal interface INodeHost : IPeerReceiver
     void Disconnected(int from, SendQueue back);
 
     /// <summary>Called when a peer reports that this node has been removed.</summary>
-    void Removed();
+    void OnRemoved();
 }

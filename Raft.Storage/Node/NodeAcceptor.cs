@@ -60,7 +60,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
                 {
                     // No Raft message is exchanged before the peer's version has been checked.
                     byte[] first = await connection.PeekFrameAsync(limit.Token).ConfigureAwait(false);
-                    if (protocol.RefusalOf(NodeCodec.ProtocolOf(first)) is { } refusal)
+                    if (protocol.GetRefusalReason(NodeCodec.ProtocolOf(first)) is { } refusal)
                     {
                         WarnOnce($"node {peer.From}", refusal);
                         return;
@@ -116,7 +116,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
         }
         else if (kind is PeerFrame.Question or PeerFrame.NamedJoin or PeerFrame.ChangeRequest)
         {
-            Task<NodeAnswer> answer = host.DecideAsync(NodeCodec.ReadQuestion(ref reader, kind));
+            Task<NodeAnswer> answer = host.HandleRequestAsync(NodeCodec.ReadMembershipRequest(ref reader, kind));
             NodeCodec.Write(connection.Queue, PeerFrame.Answer, await answer.WaitAsync(limit).ConfigureAwait(false));
         }
         else

@@ -77,7 +77,7 @@ internal static class NodeBackup
                 file, clusterId, new StateCopy(last, taken.Time, alone, content, state.CopyTo)));
         }
 
-        files.Vote(last.Term, votedFor: 0);
-        files.Enter(clusterId, nodeId: 1, isFounding: true); // last, so a partial restore is no member
+        files.SaveTermAndVote(last.Term, votedFor: 0);
+        files.SaveIdentity(clusterId, nodeId: 1, isFounding: true); // last, so a partial restore is no member
     }
 }

@@ -32,10 +32,10 @@ internal enum NodeReply : byte
     NoCluster = 1,
 
     /// <summary>Another node leads; the text is its address.</summary>
-    Elsewhere = 2,
+    Redirect = 2,
 
     /// <summary>The change is in progress or cannot start yet. The sender should retry.</summary>
-    Later = 3,
+    Retry = 3,
 
     /// <summary>The request is refused for good; the text is the reason.</summary>
     Refused = 4,
@@ -144,7 +144,7 @@ internal static class NodeCodec
     }
 
     /// <summary>Writes the leader's reply to a proposal that a follower of an earlier release has forwarded.</summary>
-    public static void WriteTaken(IFrameQueue queue, long number, ProposeResult result, EntryId id) =>
+    public static void WriteProposalReply(IFrameQueue queue, long number, ProposeResult result, EntryId id) =>
         queue.Append(PeerCodec.HeaderSize + 8 + 1 + 16, (number, result, id), static (span, in t) =>
             PeerCodec.Begin(span, PeerFrame.ProposalTaken).Put(t.number).Put((byte)t.result).Put(t.id).End());
 
@@ -165,7 +165,7 @@ internal static class NodeCodec
         return new Greeting(Text(ref reader), from, to, lane);
     }
 
-    public static MembershipFrame ReadQuestion(ref ByteReader reader, PeerFrame kind)
+    public static MembershipFrame ReadMembershipRequest(ref ByteReader reader, PeerFrame kind)
     {
         CheckMagic(reader.Long());
         (MembershipChange change, MemberRole role) = kind switch
@@ -193,9 +193,9 @@ internal static class NodeCodec
 
     private static string Text(ref ByteReader reader) => Encoding.UTF8.GetString(reader.Rest().Span);
 
-    private static void CheckMagic(long mark)
+    private static void CheckMagic(long magic)
     {
-        if (mark != Magic)
+        if (magic != Magic)
             throw new FormatException("It is not a RaftNode, or one of another version.");
     }
 }

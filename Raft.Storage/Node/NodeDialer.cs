@@ -16,7 +16,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
 
     public bool HasLanes(int version) => version >= NodeCodec.HeadersVersion;
 
-    public void OnRemoved() => host.Removed();
+    public void OnRemoved() => host.OnRemoved();
 
     public async Task<PeerConnection> ConnectAsync(
         int nodeId, string address, PeerLane lane, CancellationToken cancellation)
@@ -37,15 +37,15 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
             }
 
             ProtocolRange protocol = host.Protocol;
-            if (protocol.RefusalOf(answer.Number) is { } refusal)
+            if (protocol.GetRefusalReason(answer.Number) is { } refusal)
                 throw new IOException(refusal);
 
             if (lane == PeerLane.Long)
                 return new PeerConnection(connection.Transport, answer.Number);
 
-            int common = Math.Min(protocol.Spoken, answer.Number);
+            int common = Math.Min(protocol.Announced, answer.Number);
             if (common >= NodeCodec.EscapesVersion)
-                NodeCodec.WriteProtocol(connection.Queue, PeerFrame.ProtocolSpoken, protocol.Spoken);
+                NodeCodec.WriteProtocol(connection.Queue, PeerFrame.ProtocolSpoken, protocol.Announced);
 
             if (common >= NodeCodec.HeadersVersion)
             {
@@ -64,14 +64,14 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
 
     /// <summary>Sends a membership request to the node at an address, and returns its reply.</summary>
     /// <param name="address">Where to connect.</param>
-    /// <param name="question">The request.</param>
-    /// <param name="sending">
+    /// <param name="request">The request.</param>
+    /// <param name="onSending">
     /// Called just before the request is written. From then on, a failure leaves the outcome unknown.
     /// </param>
     /// <param name="cancellation">Abandons the request.</param>
     /// <exception cref="IOException">There is no reply, or the peer is not a node.</exception>
-    public async Task<NodeAnswer> AskAsync(
-        string address, MembershipFrame question, Action sending, CancellationToken cancellation)
+    public async Task<NodeAnswer> SendRequestAsync(
+        string address, MembershipFrame request, Action onSending, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(NodeConnection.HandshakeTimeout(options));
@@ -79,8 +79,8 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         {
             using NodeConnection connection =
                 new(await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false));
-            sending();
-            NodeCodec.Write(connection.Queue, question);
+            onSending();
+            NodeCodec.Write(connection.Queue, request);
             return await connection.ReadReplyAsync(PeerFrame.Answer, limit.Token).ConfigureAwait(false);
         }
         catch (Exception exception) when (!cancellation.IsCancellationRequested && LinkFailures.IsExpected(exception))

@@ -9,7 +9,7 @@ internal static class NodeGate
     /// The error with which this node refuses a peer that expected another node id here, or that has this node's own
     /// id. Peers parse this text, so it must not change.
     /// </summary>
-    public static string Occupied(int nodeId) => $"node {nodeId} is there";
+    public static string WrongNodeError(int nodeId) => $"node {nodeId} is there";
 
     /// <summary>Decides whether a peer may keep its connection.</summary>
     public static NodeAnswer Admit(in Greeting greeting, NodeMember member)
@@ -23,10 +23,10 @@ internal static class NodeGate
 
         int from = greeting.From;
         if (nodeId != greeting.To || nodeId == from)
-            return new NodeAnswer(NodeReply.Refused, Occupied(nodeId));
+            return new NodeAnswer(NodeReply.Refused, WrongNodeError(nodeId));
 
         return member.Inspect(server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), false)
             ? new NodeAnswer(NodeReply.Removed)
-            : new NodeAnswer(NodeReply.Done, Number: member.Protocol.Spoken);
+            : new NodeAnswer(NodeReply.Done, Number: member.Protocol.Announced);
     }
 }

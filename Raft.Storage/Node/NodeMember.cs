@@ -65,7 +65,7 @@ internal sealed class NodeMember
     public RaftReplica<Request> Replica { get; }
 
     /// <summary>Answers other nodes' requests about membership. Set before the node listens.</summary>
-    public Func<MembershipFrame, Task<NodeAnswer>>? QuestionHandler { get; set; }
+    public Func<MembershipFrame, Task<NodeAnswer>>? MembershipHandler { get; set; }
 
     public ProtocolRange Protocol => _protocol.Range;
 
@@ -74,7 +74,7 @@ internal sealed class NodeMember
     /// an older protocol that does not understand them.
     /// </summary>
     public bool ForbidsEscapes => !_protocol.AllowsEscapes
-        && Inspect(server => _protocol.IsHeldBack(server.Configuration), false);
+        && Inspect(server => _protocol.IsUpgradeBlocked(server.Configuration), false);
 
     /// <summary>Whether another node has reported that this one is no longer a member.</summary>
     public bool WasRemoved { get; private set; }
@@ -140,7 +140,7 @@ internal sealed class NodeMember
     public void Step(Action<RaftServer> input) => Replica.Step(input);
 
     /// <inheritdoc cref="RaftReplica.Read{T}(Func{RaftServer, T}, T)"/>
-    public T Inspect<T>(Func<RaftServer, T> look, T otherwise) => Replica.Read(look, otherwise);
+    public T Inspect<T>(Func<RaftServer, T> read, T otherwise) => Replica.Read(read, otherwise);
 
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within
@@ -264,7 +264,7 @@ internal sealed class NodeMember
 
     public NodeAnswer Admit(in Greeting greeting) => NodeGate.Admit(greeting, this);
 
-    public Task<NodeAnswer> DecideAsync(MembershipFrame question) => QuestionHandler!(question);
+    public Task<NodeAnswer> HandleRequestAsync(MembershipFrame request) => MembershipHandler!(request);
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
         Replica.Receive(from, frame, scratch);
@@ -297,7 +297,7 @@ internal sealed class NodeMember
             Replica.Disconnected(from);
     }
 
-    public void Removed()
+    public void OnRemoved()
     {
         WasRemoved = true;
         Fail(IsLeaving ? null : new RaftUnavailableException($"The node at {_options.Address} was removed from its "
@@ -306,7 +306,7 @@ internal sealed class NodeMember
 
     private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)
     {
-        bool mustQueueAfterForwarded = _driver.Forwarding.IsAny;
+        bool mustQueueAfterForwarded = _driver.Forwarding.HasProposals;
         if (!mustQueueAfterForwarded)
         {
             // The driver strips one proposal id header per entry, so a payload that happens to begin with the header's
@@ -343,7 +343,7 @@ internal sealed class NodeMember
         long number = reader.Long();
         ReadOnlyMemory<byte> payload = reader.Rest();
         ProposeResult result = Append(server, mayKeepFrame ? payload : payload.ToArray(), out EntryId id);
-        NodeCodec.WriteTaken(queue, number, result, id);
+        NodeCodec.WriteProposalReply(queue, number, result, id);
         if (result == ProposeResult.Accepted)
         {
             _driver.AwaitCommit(from, id);

@@ -29,7 +29,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         (_options, _member, _startRaft, _readBarrier) = (options, member, startRaft, readBarrier);
         NodeMembershipProtocol protocol = new(network.Dialer, member, () => Cluster!);
         Cluster = new ClusterMembership(member.Replica, network.Mesh, this, protocol, Translate(options), logger);
-        member.QuestionHandler = protocol.AnswerAsync;
+        member.MembershipHandler = protocol.AnswerAsync;
     }
 
     public ClusterMembership Cluster { get; }
@@ -111,7 +111,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     public async Task<string> BootstrapAsync(string? clusterId)
     {
         Files.IsWitness = false;
-        Files.Enter(clusterId ?? Metadata.NewClusterId(), nodeId: 1, isFounding: true);
+        Files.SaveIdentity(clusterId ?? Metadata.NewClusterId(), nodeId: 1, isFounding: true);
         _startRaft();
         await CompleteBootstrapAsync().ConfigureAwait(false);
         return Files.Identity.ClusterId;
@@ -120,7 +120,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     public void EnterCluster(string clusterId, int nodeId)
     {
         Files.IsWitness = _options.Role == MemberRole.Witness;
-        Files.Enter(clusterId, nodeId, isFounding: false);
+        Files.SaveIdentity(clusterId, nodeId, isFounding: false);
         _startRaft();
     }
 
@@ -172,7 +172,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
             PreferredLeader = options.PreferredLeader ?? "",
             JoinTimeout = attempt > WarningDelay ? attempt : WarningDelay,
             WarnAfter = WarningDelay,
-            Terms = new MembershipTerms(Seeds: nameof(RaftNodeOptions.Members)),
+            SettingNames = new SettingNames(Seeds: nameof(RaftNodeOptions.Members)),
         };
     }
 
@@ -190,7 +190,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         await Cluster.WaitForSeedsAsync().ConfigureAwait(false);
         _member.Step(_ =>
         {
-            Files.Founded();
+            Files.MarkBootstrapComplete();
             _member.IsBootstrapping = false;
         });
     }

@@ -64,7 +64,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         {
             // A node refuses a connection from a peer with the same node id. The error names that id, which still
             // proves that the expected node is at the address.
-            return exception.Message == NodeGate.Occupied(nodeId)
+            return exception.Message == NodeGate.WrongNodeError(nodeId)
                 ? true : throw new IOException(LinkFailures.ReasonOf(exception), exception);
         }
     }
@@ -73,7 +73,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         string address, MembershipRequest request, CancellationToken cancellationToken)
     {
         MembershipFrame question = request.Change == MembershipChange.Join
-            ? new(request.Change, request.Address, member.Protocol.Spoken, request.ClusterName, request.Role)
+            ? new(request.Change, request.Address, member.Protocol.Announced, request.ClusterName, request.Role)
             : new(request.Change, member.Identity.ClusterId, request.NodeId, Role: request.Role);
         bool wasSent = false;
         try
@@ -83,7 +83,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             return answer.Reply switch
             {
                 NodeReply.Done => new(MembershipStatus.Done, answer.Text, answer.Number),
-                NodeReply.Elsewhere => new(MembershipStatus.Redirect, answer.Text),
+                NodeReply.Redirect => new(MembershipStatus.Redirect, answer.Text),
                 NodeReply.Refused => new(MembershipStatus.Refused, answer.Text),
                 NodeReply.NoCluster => new(MembershipStatus.Retry, "it belongs to no cluster"),
                 _ => new(answer.Text == InDoubt ? MembershipStatus.InDoubt : MembershipStatus.Retry, answer.Text),
@@ -103,10 +103,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             BootstrapState state = membership().BootstrapState;
             return new NodeAnswer(
                 NodeReply.State, string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName),
-                membership().Readiness is { Role: RaftRole.Leader, Obstacle: null } ? 1 : 0);
+                membership().Readiness is { Role: RaftRole.Leader, NotReadyReason: null } ? 1 : 0);
         }
 
-        if (Screen(question) is { } refusal)
+        if (CheckCompatibility(question) is { } refusal)
             return refusal;
 
         MembershipRequest request = question.Change == MembershipChange.Join
@@ -118,11 +118,11 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         return reply.Status switch
         {
             MembershipStatus.Done => new(NodeReply.Done, reply.Text, reply.NodeId),
-            MembershipStatus.Redirect => new(NodeReply.Elsewhere, reply.Text),
-            MembershipStatus.Retry => new(NodeReply.Later, reply.Text),
-            MembershipStatus.InDoubt => new(NodeReply.Later, InDoubt),
+            MembershipStatus.Redirect => new(NodeReply.Redirect, reply.Text),
+            MembershipStatus.Retry => new(NodeReply.Retry, reply.Text),
+            MembershipStatus.InDoubt => new(NodeReply.Retry, InDoubt),
             MembershipStatus.NoSuchMember =>
-                member.Inspect(server => AnswerForUnknown(server, question), new(NodeReply.Later)),
+                member.Inspect(server => AnswerForUnknown(server, question), new(NodeReply.Retry)),
             _ => new(NodeReply.Refused, reply.Text),
         };
     }
@@ -137,14 +137,14 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         return !server.Configuration.UsedIds.Contains(id) ? new(NodeReply.Refused, $"there never was a node {id}")
             : question.Change != MembershipChange.Remove ? new(NodeReply.Refused, $"node {id} was removed")
             : server.ConfigurationAt(server.Cursors.Committed).HasRemoved(id) ? new(NodeReply.Done)
-            : new(NodeReply.Later, InDoubt);
+            : new(NodeReply.Retry, InDoubt);
     }
 
     /// <summary>
     /// Returns the answer that rejects a request, if its cluster or protocol version does not match this node's;
     /// otherwise null.
     /// </summary>
-    private NodeAnswer? Screen(in MembershipFrame question)
+    private NodeAnswer? CheckCompatibility(in MembershipFrame question)
     {
         string clusterId = member.Identity.ClusterId;
         ProtocolRange protocol = member.Protocol;
@@ -154,26 +154,26 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             if (question.ClusterName != options.ClusterName)
             {
                 return new(
-                    NodeReply.Refused, ClusterNames.Mismatch(options.Terms, options.ClusterName, question.ClusterName));
+                    NodeReply.Refused, ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
             }
 
             // Releases 0.1.0 and 0.2.0 both send version 0, so assume 0.2.0. A node of 0.1.0 is refused later, when it
             // connects as a peer.
-            if (protocol.RefusalOf(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)
+            if (protocol.GetRefusalReason(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)
                 return new(NodeReply.Refused, $"the joining node is refused: {reason}");
         }
         else if (question.Text.Length > 0 ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion)
         {
             // The request may come from another cluster, if this node listens at the address of one of its former
             // members. Node ids repeat between clusters, so the request would affect the wrong node.
-            return new(NodeReply.Later, "it belongs to another cluster");
+            return new(NodeReply.Retry, "it belongs to another cluster");
         }
 
         if (clusterId.Length == 0)
             return new(NodeReply.NoCluster);
 
         return question.Role != MemberRole.Voter && protocol.Required < NodeCodec.RolesVersion
-            ? new(NodeReply.Later, "learners and witnesses can be added once all members run this release, without "
+            ? new(NodeReply.Retry, "learners and witnesses can be added once all members run this release, without "
                 + nameof(RaftNodeOptions.AllowDowngrade))
             : null;
     }
@@ -183,7 +183,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     {
         try
         {
-            return await dialer.AskAsync(address, question, sending, cancellation).ConfigureAwait(false);
+            return await dialer.SendRequestAsync(address, question, sending, cancellation).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is not IOException && LinkFailures.IsExpected(exception))
         {

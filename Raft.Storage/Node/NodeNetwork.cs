@@ -7,14 +7,14 @@ namespace Raft.Storage;
 internal sealed class NodeNetwork : INodeNetwork
 {
     private readonly PeerMesh _mesh;
-    private readonly NodeAcceptor _reception;
+    private readonly NodeAcceptor _acceptor;
 
     public NodeNetwork(RaftNodeOptions options, INodeHost host, RaftTracing tracing, ILogger logger)
     {
         INodeTransport transport = options.Transport?.ForNode() ?? new TcpNodeTransport(options);
         Dialer = new NodeDialer(options, transport, host);
         _mesh = new PeerMesh(Dialer, tracing, logger);
-        _reception = new NodeAcceptor(transport, NodeConnection.HandshakeTimeout(options), host, logger);
+        _acceptor = new NodeAcceptor(transport, NodeConnection.HandshakeTimeout(options), host, logger);
     }
 
     /// <summary>Sends membership requests to other nodes.</summary>
@@ -26,7 +26,7 @@ internal sealed class NodeNetwork : INodeNetwork
 
     /// <summary>Starts listening.</summary>
     /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>
-    public void Listen() => _reception.Start();
+    public void Listen() => _acceptor.Start();
 
     public IPeerLink? LinkTo(int nodeId) => _mesh.LinkTo(nodeId);
 
@@ -42,11 +42,11 @@ internal sealed class NodeNetwork : INodeNetwork
 
     public void SetAnnouncedAddress(int nodeId, string address) => _mesh.SetAnnouncedAddress(nodeId, address);
 
-    public void DisconnectRemoved(ClusterConfiguration committed) => _reception.DisconnectRemoved(committed);
+    public void DisconnectRemoved(ClusterConfiguration committed) => _acceptor.DisconnectRemoved(committed);
 
     public void Dispose()
     {
         _mesh.Dispose();
-        _reception.Dispose();
+        _acceptor.Dispose();
     }
 }

@@ -16,17 +16,17 @@ namespace Raft.Storage;
 /// </remarks>
 internal static class NodeSnapshot
 {
-    private const ulong FirstMark = 0x3130_504E_5354_4652; // "RFTSNP01"; last digit = 1 + NodeSnapshotContent
+    private const ulong BaseMagic = 0x3130_504E_5354_4652; // "RFTSNP01"; last digit = 1 + NodeSnapshotContent
     private const int DigitShift = 48;
-    private const int HeadSize = 8 + Metadata.MaxClusterIdLength + (3 * 8) + 4;
+    private const int HeaderSize = 8 + Metadata.MaxClusterIdLength + (3 * 8) + 4;
     private const int ChecksumSize = 8;
 
     /// <summary>Writes a snapshot, and returns its checksum.</summary>
     public static ulong Write(Stream file, string clusterId, StateCopy copy)
     {
         byte[] members = copy.Members.Encode();
-        byte[] head = new byte[HeadSize];
-        new ByteWriter(head).Put((long)(FirstMark + ((ulong)copy.Content << DigitShift))).Put(
+        byte[] head = new byte[HeaderSize];
+        new ByteWriter(head).Put((long)(BaseMagic + ((ulong)copy.Content << DigitShift))).Put(
             Encoding.ASCII.GetBytes(clusterId.PadRight(Metadata.MaxClusterIdLength)))
             .Put(copy.Last).Put(copy.Time).Put(members.Length).End();
 
@@ -53,13 +53,13 @@ internal static class NodeSnapshot
     public static RaftSnapshot Read(
         Stream file, string path, string? clusterId, out Stream state, out NodeSnapshotContent content)
     {
-        if (file.Length < HeadSize + ChecksumSize)
+        if (file.Length < HeaderSize + ChecksumSize)
             throw new SnapshotDamagedException(path, "is too short");
 
-        byte[] head = new byte[HeadSize];
+        byte[] head = new byte[HeaderSize];
         file.Position = 0;
         file.ReadExactly(head);
-        ulong markOffset = BinaryPrimitives.ReadUInt64LittleEndian(head) - FirstMark;
+        ulong markOffset = BinaryPrimitives.ReadUInt64LittleEndian(head) - BaseMagic;
         content = (NodeSnapshotContent)(markOffset >> DigitShift);
         if (markOffset != (ulong)content << DigitShift || !Enum.IsDefined(content))
             throw new SnapshotDamagedException(path, "is not a snapshot of a RaftNode, or comes from a newer version");
@@ -80,9 +80,9 @@ internal static class NodeSnapshot
             BinaryPrimitives.ReadInt64LittleEndian(fields), BinaryPrimitives.ReadInt64LittleEndian(fields[8..]));
         long time = BinaryPrimitives.ReadInt64LittleEndian(fields[16..]);
         byte[] members = new byte[BinaryPrimitives.ReadInt32LittleEndian(fields[24..])];
-        file.Position = HeadSize;
+        file.Position = HeaderSize;
         file.ReadExactly(members);
-        long start = HeadSize + members.Length;
+        long start = HeaderSize + members.Length;
         state = new StreamPart(file, start, file.Length - ChecksumSize - start);
         SnapshotId id = new(last, file.Length, BinaryPrimitives.ReadUInt64LittleEndian(stored));
         return new RaftSnapshot(id, time, ClusterConfiguration.Decode(members));

@@ -89,7 +89,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly Lock _opening = new();
     private readonly Task _ending;
     private readonly NodeMembership _membership;
-    private readonly TaskCompletionSource _called = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Watchers<TResult> _watchers = new();
     private readonly StateMachineLoop<TResult> _loop;
     private Task _joining = Task.CompletedTask;
@@ -102,7 +102,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
         _loop = new StateMachineLoop<TResult>(_stateMachine, _watchers, options, _logger);
         StateMachineDigests<TResult> digests = new(
-            _stateMachine, () => _loop.Snapshots.Obstacle, () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,
+            _stateMachine, () => _loop.Snapshots.BlockedReason, () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,
             options, _logger);
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
@@ -138,7 +138,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// Whether this node is a member that awaits no promotion, reaches the leader, and has caught up since the last
     /// election. Never blocks.
     /// </summary>
-    public bool IsReady => _membership.Cluster.Readiness.Obstacle is null;
+    public bool IsReady => _membership.Cluster.Readiness.NotReadyReason is null;
 
     /// <summary>The members as this node knows them; empty until it belongs to a cluster.</summary>
     public IReadOnlyList<Member> Members =>
@@ -158,7 +158,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     internal TimeProvider TimeProvider => _options.TimeProvider;
 
     /// <summary>Completes at the first call that needs the node to be open.</summary>
-    internal Task Called => _called.Task;
+    internal Task FirstCall => _firstCall.Task;
 
     /// <summary>Proposes an entry. A follower forwards it to the leader.</summary>
     /// <param name="payload">The entry: any bytes. They are copied.</param>
@@ -644,8 +644,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
-    private async Task<bool> MayRetryAsync(Deadline patience) =>
-        !Completion.IsCompleted && await patience.DelayAsync(RetryPause).ConfigureAwait(false)
+    private async Task<bool> MayRetryAsync(Deadline deadline) =>
+        !Completion.IsCompleted && await deadline.DelayAsync(RetryPause).ConfigureAwait(false)
         && !Completion.IsCompleted;
 
     /// <summary>
@@ -655,8 +655,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private void EnsureRunning()
     {
         ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
-        if (!Called.IsCompleted)
-            _called.TrySetResult();
+        if (!FirstCall.IsCompleted)
+            _firstCall.TrySetResult();
 
         if (Completion.IsCompleted)
             throw Stopped();
@@ -688,7 +688,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>The most likely reason why a call got no answer.</summary>
     private string Diagnosis() =>
         _member.Replica.Digests.IsDiverged ? "This node's state differs from the majority's, and is being reloaded."
-        : _membership.Cluster.Obstacle is { } obstacle ? $"This node is not ready: {obstacle}."
+        : _membership.Cluster.WaitReason is { } obstacle ? $"This node is not ready: {obstacle}."
         : _loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
         : $"Is a majority of the members up, and reachable from {_options.Address}?";
 }

@@ -97,7 +97,7 @@ public sealed record RaftNodeOptions
     /// </summary>
     public long SnapshotInterval
     {
-        get => _snapshotInterval ?? LeastInterval;
+        get => _snapshotInterval ?? MinSnapshotInterval;
         init => _snapshotInterval = value;
     }
 
@@ -154,7 +154,7 @@ public sealed record RaftNodeOptions
     public ILoggerFactory LoggerFactory { get; init; } = NullLoggerFactory.Instance;
 
     /// <summary>The default of <see cref="SnapshotInterval"/> while the state is small.</summary>
-    internal long LeastInterval { get; init; } = 64 * 1024 * 1024;
+    internal long MinSnapshotInterval { get; init; } = 64 * 1024 * 1024;
 
     /// <summary>
     /// The clock for elections, timeouts, timers and entry timestamps, which a test may control. Default: a system
@@ -197,10 +197,10 @@ public sealed record RaftNodeOptions
     /// The log growth that triggers the next snapshot, given the size of the latest one (thesis, 5.1.2). In
     /// measurements, waiting until the log is as large as the snapshot wrote fewer bytes, but made pauses longer.
     /// </summary>
-    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(LeastInterval, snapshot / 4);
+    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(MinSnapshotInterval, snapshot / 4);
 
     /// <summary>The most that the log may grow while this node waits for its turn to take a snapshot.</summary>
-    internal long MostLogAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);
+    internal long MaxLogBytesAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);
 
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
     internal ReplicaFiles OpenFiles() => new(Directory, "raft.log", "raft.snapshot", Disk);

@@ -79,14 +79,14 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private bool IsStopped => _isStopped || _member.Ended.IsCompleted;
 
     /// <summary>Queues a proposal. <typeparamref name="TResult"/> must be the same in all calls.</summary>
-    public Task<TResult> ProposeAsync<TResult>(byte[] entry, bool hasToken, CancellationToken cancellation)
+    public Task<TResult> ProposeAsync<TResult>(byte[] entry, bool isIdempotent, CancellationToken cancellation)
     {
         Task<TResult> task;
         bool submitsNow;
         lock (_lock)
         {
             Request<TResult> request = _pool.TryPop(out Request? idle) ? (Request<TResult>)idle : new();
-            (request.Entry, request.HasToken, request.MayBeApplied) = (entry, hasToken, false);
+            (request.Entry, request.HasToken, request.MayBeApplied) = (entry, isIdempotent, false);
             task = request.Task;
             request.Reset(); // last: a stopping apply loop may answer this pooled request via a stale reference
             submitsNow = Add(request, cancellation);

@@ -7,14 +7,14 @@ namespace Raft.Storage;
 
 /// <summary>Hashes what <see cref="IStateMachine{TResult}.CaptureDigest"/> writes, on a thread of its own.</summary>
 /// <param name="machine">The program's state machine.</param>
-/// <param name="obstacle">
+/// <param name="getBlockedReason">
 /// Returns why no digest can be taken now, because the state does not match the last applied entry; otherwise null.
 /// </param>
 /// <param name="isSupportedByAll">Returns whether all members run a release that can compare digests.</param>
 /// <param name="options">The node's settings.</param>
 /// <param name="logger">Reports a digest that has failed.</param>
 internal sealed class StateMachineDigests<TResult>(
-    IStateMachine<TResult> machine, Func<string?> obstacle, Func<bool> isSupportedByAll, RaftNodeOptions options,
+    IStateMachine<TResult> machine, Func<string?> getBlockedReason, Func<bool> isSupportedByAll, RaftNodeOptions options,
     ILogger logger) : IDigestSource
 {
     public bool IsSupportedByAll => isSupportedByAll();
@@ -34,7 +34,7 @@ internal sealed class StateMachineDigests<TResult>(
     {
         long began = Stopwatch.GetTimestamp();
         (Action<Stream>? write, long version) = (null, 0);
-        Try(() => (write, version) = (obstacle() is null ? machine.CaptureDigest() : null, machine.DigestVersion));
+        Try(() => (write, version) = (getBlockedReason() is null ? machine.CaptureDigest() : null, machine.DigestVersion));
         if (write is null)
         {
             done(null);

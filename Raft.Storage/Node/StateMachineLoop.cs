@@ -21,7 +21,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     private readonly TokenResults<TResult> _results;
     private readonly DurableState<TResult>? _durable;
     private readonly Watchers<TResult> _watchers;
-    private readonly HashSet<long> _passedOver;
+    private readonly HashSet<long> _skippedEntries;
     private readonly ILogger _logger;
     private readonly TimeSpan _stopTimeout;
     private readonly Action<LogEntry>? _observer;
@@ -35,7 +35,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _machine = machine;
         _watchers = watchers;
         _results = new TokenResults<TResult>(machine as IResultFormat<TResult>);
-        _passedOver = [.. options.SkippedEntries];
+        _skippedEntries = [.. options.SkippedEntries];
         _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(options.Timeout.TotalMilliseconds, 1000, int.MaxValue));
         _logger = logger;
         _observer = options.EntryObserver;
@@ -153,7 +153,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         {
             SetApplied(entry.Id, entry.Time);
         }
-        else if (_passedOver.Contains(entry.Index))
+        else if (_skippedEntries.Contains(entry.Index))
         {
             _logger.LogWarning("Entry {Entry} is passed over", entry.Id);
             SetApplied(entry.Id, entry.Time);
@@ -178,7 +178,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     /// </summary>
     private void Replay(in LogEntry entry)
     {
-        if (entry.Type == EntryType.Application && !_passedOver.Contains(entry.Index)
+        if (entry.Type == EntryType.Application && !_skippedEntries.Contains(entry.Index)
             && TokenEntry.TryRead(entry.Payload, out Guid token, out _) && !_results.TryFind(token, entry.Time, out _)
             && _durable!.ResultOf(entry.Index) is { } result)
         {

@@ -18,9 +18,9 @@ internal sealed class StateMachineSnapshots<TResult>(
     /// <summary>Whether the state machine was restored from a snapshot, even in part.</summary>
     public bool HasLoaded { get; private set; }
 
-    public long MaxLogBytes => options.MostLogAfter(replica().Snapshots.Latest.Size);
+    public long MaxLogBytes => options.MaxLogBytesAfter(replica().Snapshots.Latest.Size);
 
-    public string? Obstacle =>
+    public string? BlockedReason =>
         replica().Loop.AppliedIndex < durable?.CheckpointIndex ? "the log is being replayed up to the database" : null;
 
     private ReplicaFiles Files => replica().Files!;
@@ -34,7 +34,7 @@ internal sealed class StateMachineSnapshots<TResult>(
             durable is null ? (machine.Capture(), null) : durable.Capture();
         Action<Stream> writeState = view ?? machine.Save;
         NodeSnapshotContent content = proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
-            : results.IsAny ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
+            : results.HasResults ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
         StateCopy copy = new(last, time, members, content, stream =>
         {
             if (content == NodeSnapshotContent.ProposalsResultsAndState)

@@ -24,9 +24,9 @@ internal enum StateMachineActivity
 /// </remarks>
 internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
 {
-    private const long LeastLimit = 1000;
+    private const long MinLimitMilliseconds = 1000;
 
-    private readonly long _limit = Math.Max((long)timeout.TotalMilliseconds, LeastLimit);
+    private readonly long _limit = Math.Max((long)timeout.TotalMilliseconds, MinLimitMilliseconds);
     private volatile StateMachineActivity _activity;
     private long _index;
     private long _steps;

@@ -17,10 +17,10 @@ internal static class TokenEntry
 
     private const int Size = 16;
 
-    private static ReadOnlySpan<byte> Mark =>
+    private static ReadOnlySpan<byte> Magic =>
         [0x8E, 0x52, 0x46, 0x54, 0x54, 0x4F, 0x4B, 0x31, 0xD3, 0x1C, 0x9A, 0x77, 0xB0, 0x65, 0xE4, 0x2F];
 
-    public static byte[] Wrap(Guid token, ReadOnlySpan<byte> payload) => [.. Mark, .. token.ToByteArray(), .. payload];
+    public static byte[] Wrap(Guid token, ReadOnlySpan<byte> payload) => [.. Magic, .. token.ToByteArray(), .. payload];
 
     /// <summary>
     /// Encodes a payload that has no token. It is escaped if necessary, so that <see cref="TryRead"/> returns it
@@ -44,7 +44,7 @@ internal static class TokenEntry
         return token != NoToken;
     }
 
-    private static bool HasHeader(ReadOnlySpan<byte> entry) => entry.Length >= HeaderSize && entry.StartsWith(Mark);
+    private static bool HasHeader(ReadOnlySpan<byte> entry) => entry.Length >= HeaderSize && entry.StartsWith(Magic);
 
     private static Guid TokenOf(ReadOnlySpan<byte> entry) => new(entry[Size..HeaderSize]);
 }

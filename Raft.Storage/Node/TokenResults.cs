@@ -9,7 +9,7 @@ namespace Raft.Storage;
 /// </summary>
 internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
 {
-    private const long Kept = 10 * 60 * 1000;
+    private const long RetentionMilliseconds = 10 * 60 * 1000;
 
     private readonly Dictionary<Guid, byte[]> _results = [];
     private readonly Queue<(Guid Token, long Until)> _order = new();
@@ -42,10 +42,10 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
     public void AddEncoded(Guid token, long now, byte[] result)
     {
         _results.Add(token, result);
-        _order.Enqueue((token, now + Kept));
+        _order.Enqueue((token, now + RetentionMilliseconds));
     }
 
-    public bool IsAny => _order.Count > 0;
+    public bool HasResults => _order.Count > 0;
 
     /// <summary>Returns a function that writes the results as they are now. It may run on any thread.</summary>
     public Action<Stream> Capture()

@@ -15,7 +15,7 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
     public FileDamage? Damage { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Computes the checksum of a file that has just been loaded, and is therefore intact.</summary>
-    public static SnapshotChecksum Of(IDiskFile file)
+    public static SnapshotChecksum Compute(IDiskFile file)
     {
         byte[] buffer = new byte[64 * 1024];
         (long length, uint crc) = (0, 0);

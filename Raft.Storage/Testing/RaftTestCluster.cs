@@ -199,7 +199,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         || (this[node] is { Member.IsBootstrapping: false, Status: { Leader: not 0 } status }
             && _options[node].Members.Append(_options[node].Address).All(
                 address =>
-                    status.Configuration.Members.Any(member => member.Address == address && member.HasItsRole())));
+                    status.Configuration.Members.Any(member => member.Address == address && member.HasIntendedRole())));
 
     private bool HasMajority(int node)
     {

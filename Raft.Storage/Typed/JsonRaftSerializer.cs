@@ -41,7 +41,7 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     /// Whether the JSON has no object references ($id, $ref). References would make the output depend on the order and
     /// identity of objects.
     /// </summary>
-    public bool WritesTrees => _options.ReferenceHandler is null;
+    public bool HasNoReferences => _options.ReferenceHandler is null;
 
     public void Serialize<T>(Stream destination, T value) =>
         JsonSerializer.Serialize(destination, value, TypeInfo<T>());

@@ -139,7 +139,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// </summary>
     protected virtual Action<Stream>? CaptureDigest()
     {
-        if (_serializer is not JsonRaftSerializer { WritesTrees: true })
+        if (_serializer is not JsonRaftSerializer { HasNoReferences: true })
             return null;
 
         TState state = State;

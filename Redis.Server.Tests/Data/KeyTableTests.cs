@@ -16,7 +16,7 @@ internal sealed class KeyTableTests
     [FsCheck.NUnit.Property(MaxTest = 100)]
     public void Every_key_keeps_its_value(ushort[] steps, bool isTight)
     {
-        KeyTable table = new(isTight ? new RecordArena(mostBlocks: 3) : new RecordArena());
+        KeyTable table = new(isTight ? new RecordArena(maxBlocks: 3) : new RecordArena());
         Dictionary<string, string> model = [];
         foreach (int step in steps.SelectMany(s => Enumerable.Range(s, 40)))
         {

@@ -40,7 +40,7 @@ internal sealed class NodeFaultTests
         node.Run("FUNCTION", "LOAD", Library);
         string[] words = command.Split(' ', 2);
         Exception? thrown = Assert.Catch(() => node.Run(words.Length == 1 ? words : [.. words, "0"]));
-        Assert.That(DeterministicFault.Is(thrown!), Is.False);
+        Assert.That(DeterministicFault.IsDeterministic(thrown!), Is.False);
         Assert.That(thrown!.GetBaseException(), Is.SameAs(fault.GetBaseException()));
         Assert.That(node.Run("EXISTS", "behind").AsString, Is.EqualTo("0"));
     }
@@ -134,7 +134,7 @@ internal sealed class NodeFaultTests
 
         public ScriptVerdict WaitForVerdict(long entry, int number) => throw new InvalidOperationException("No answer");
 
-        public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) =>
+        public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) =>
             throw new InvalidOperationException("No answer");
 
         public void ServeOtherClients(bool isFirst)

@@ -81,7 +81,7 @@ internal sealed class ContainerTests
         string file = Path.Combine(_root, "node.conf");
         await File.WriteAllTextAsync(file, Of("port {0}\nraft.addr from.file:{0}\n"));
         ProcessStartInfo start = Shell(EntryPoint, Of(arguments).Replace("node.conf", file, StringComparison.Ordinal),
-            ("DATA_DIR", _root), (LocalNode.StopWithParent, "1"));
+            ("DATA_DIR", _root), (LocalNode.StopWithParentVariable, "1"));
         start.RedirectStandardInput = start.RedirectStandardOutput = true;
         using Process node = Process.Start(start)!;
         try
@@ -191,7 +191,7 @@ internal sealed class ContainerTests
                 string data = Directory.CreateDirectory(Path.Combine(_root, $"data{port}")).FullName;
                 ProcessStartInfo start = Shell(
                     EntryPoint, options, ("PORT", $"{port}"), ("RAFT_ADDR", $"localhost:{port}"), ("DATA_DIR", data),
-                    (LocalNode.StopWithParent, "1"));
+                    (LocalNode.StopWithParentVariable, "1"));
                 start.RedirectStandardInput = true;
                 nodes.Add(Process.Start(start)!);
             }

@@ -39,7 +39,7 @@ internal sealed partial class LocalClusterTests
                 leader.Kill();
             cluster.WaitForLine("leads now, in term");
             int nextPort = cluster.Nodes.Select(n => n.Port)
-                .Single(p => p != leaderPort && RaftInfo.Ask("127.0.0.1", p, TimeSpan.FromSeconds(1))
+                .Single(p => p != leaderPort && RaftInfo.Query("127.0.0.1", p, TimeSpan.FromSeconds(1))
                     is { IsLeader: true });
             Assert.That(Call(nextPort, "GET", "greeting"), Is.EqualTo("hello"));
             Call(nextPort, "SET", "again", "yes");

@@ -111,7 +111,7 @@ internal sealed class StartTests
     {
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Windows has services instead.");
-        Dictionary<string, string> environment = new() { [LocalNode.StopWithParent] = "" };
+        Dictionary<string, string> environment = new() { [LocalNode.StopWithParentVariable] = "" };
         using TestNode node = new(_directory, "--daemonize", "yes", "--pidfile", "redis.pid");
         node.Start(environment);
         Assert.That(await node.Process.ExitAsync(), Is.Zero, node.Output);

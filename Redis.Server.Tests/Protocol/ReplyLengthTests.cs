@@ -22,12 +22,12 @@ internal sealed class ReplyLengthTests
     [TestCase(">2\r\n+a\r\n+b\r\n")]
     public void TheEndOfAValue_IsFound(string value)
     {
-        Assert.That(ReplyLength.Of(Encoding.ASCII.GetBytes(value)), Is.EqualTo(value.Length));
-        Assert.That(ReplyLength.Of(Encoding.ASCII.GetBytes(value + "+more\r\n")), Is.EqualTo(value.Length));
+        Assert.That(ReplyLength.Measure(Encoding.ASCII.GetBytes(value)), Is.EqualTo(value.Length));
+        Assert.That(ReplyLength.Measure(Encoding.ASCII.GetBytes(value + "+more\r\n")), Is.EqualTo(value.Length));
         for (int cut = 0; cut < value.Length; cut++)
         {
             byte[] incomplete = Encoding.ASCII.GetBytes(value[..cut]);
-            Assert.Throws<FormatException>(() => ReplyLength.Of(incomplete));
+            Assert.Throws<FormatException>(() => ReplyLength.Measure(incomplete));
         }
     }
 

@@ -81,7 +81,7 @@ internal sealed class ReplicaFieldExpiryTests() : FreshCluster(0)
     public void TheCommandsAfterAFullSync_MustBeReceivedCompletely()
     {
         string history = new('a', 40);
-        string known = DerivedReplicationId.Of(history, 1000);
+        string known = DerivedReplicationId.Derive(history, 1000);
         Assert.That(known, Has.Length.EqualTo(40).And.Not.EqualTo(history));
         Assert.That(DerivedReplicationId.Resolve(known, 999, history), Is.EqualTo(known));
         Assert.That(DerivedReplicationId.Resolve(known, 1000, history), Is.EqualTo(history));
@@ -105,7 +105,7 @@ internal sealed class ReplicaFieldExpiryTests() : FreshCluster(0)
         feed.OnVersionRaised();
         Assert.That(feed.Backlog.ReplicationId, Is.EqualTo(history));
 
-        context.Version = GroupVersion.FieldTimesOfReplicas;
+        context.Version = GroupVersion.ReplicatedFieldExpiries;
         feed.OnVersionRaised();
         string next = feed.Backlog.ReplicationId;
         Assert.That(next, Is.Not.EqualTo(history));

@@ -52,7 +52,7 @@ internal sealed class LibraryPruningTests
     [Test]
     public void What_a_function_does_not_use_is_left_out()
     {
-        string part = LibraryPart.Of(Library, "four")!;
+        string part = LibraryPart.Extract(Library, "four")!;
         Assert.Multiple(() =>
         {
             Assert.That(part, Does.Contain("double(double(n))"));
@@ -67,7 +67,7 @@ internal sealed class LibraryPruningTests
     [TestCase("local redis = redis\nlocal x = 1\nredis.register_function('f', function() end)")]
     [TestCase("redis.register_function('f', function() end)")]
     public void A_library_of_which_nothing_can_be_left_out_runs_as_it_is(string code) =>
-        Assert.That(LibraryPart.Of(code, "f"), Is.Null);
+        Assert.That(LibraryPart.Extract(code, "f"), Is.Null);
 
     [Test]
     public void A_call_costs_the_same_in_a_large_library()

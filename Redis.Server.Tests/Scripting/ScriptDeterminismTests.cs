@@ -129,7 +129,7 @@ internal sealed class ScriptDeterminismTests
 
         public ScriptVerdict WaitForVerdict(long entry, int number) => decide();
 
-        public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) => own;
+        public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) => localReply;
 
         public void ServeOtherClients(bool isFirst)
         {

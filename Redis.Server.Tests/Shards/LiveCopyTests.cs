@@ -133,7 +133,7 @@ internal sealed class LiveCopyTests
         move.Advance();
         using LiveCopy copy = source.State.BeginCopy(Encoding.ASCII.GetBytes(Key))!;
         int part = 0;
-        while (part < piecesBefore && !copy.IsWhole)
+        while (part < piecesBefore && !copy.HasReturnedAllChunks)
             Assert.That(Send(copy.Next()), Is.Empty);
 
         target.Run(isAsking: false, "FLUSHALL");

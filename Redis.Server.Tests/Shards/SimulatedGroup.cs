@@ -85,8 +85,8 @@ internal sealed class SimulatedGroup : IDisposable
 
     public bool AreReplicasEqual() =>
         Digest.Of(_replicas[0].Context.Keyspace).Equals(Digest.Of(_replicas[1].Context.Keyspace))
-        && State.Moving.Names.Select(Encoding.Latin1.GetString).Order()
-            .SequenceEqual(_replicas[1].Context.Shards.Moving.Names.Select(Encoding.Latin1.GetString).Order());
+        && State.Moving.Keys.Select(Encoding.Latin1.GetString).Order()
+            .SequenceEqual(_replicas[1].Context.Shards.Moving.Keys.Select(Encoding.Latin1.GetString).Order());
 
     public void Dispose()
     {

@@ -164,7 +164,7 @@ internal sealed class SimulatedShards : IDisposable
 
         SlotPlan plan = new([.. states.Select(state => state.Group)]);
         long latest = states.Max(state => state.Latest);
-        return plan.Unfinished.All(batch => reverts ? Revert(batch) : Move(batch)) && plan.Give(slots, to).All(Move);
+        return plan.Unfinished.All(batch => reverts ? Revert(batch) : Move(batch)) && plan.PlanMove(slots, to).All(Move);
 
         bool Move(SlotBatch batch)
         {
@@ -179,9 +179,9 @@ internal sealed class SimulatedShards : IDisposable
 
         bool Revert(SlotBatch batch)
         {
-            plan.Begin(batch.Back);
+            plan.Begin(batch.Reversed);
             _session++;
-            return Tell(batch.From) ? Move(batch.Back) : Move(batch);
+            return Tell(batch.From) ? Move(batch.Reversed) : Move(batch);
         }
 
         bool Drain(SlotBatch batch)
@@ -189,7 +189,7 @@ internal sealed class SimulatedShards : IDisposable
             string reply = "";
             for (int i = 0; i < 10 && reply != "0" && isInterrupted?.Invoke() != true; i++)
             {
-                reply = this[batch.From].Call($"RAFT.SHARDGROUP MIGRATE {string.Join(',', SlotText.Of(batch.Slots))}");
+                reply = this[batch.From].Call($"RAFT.SHARDGROUP MIGRATE {string.Join(',', SlotText.Format(batch.Slots))}");
                 Cluster.RunFor(reply[0] == '-' ? 200 : 5);
             }
 
@@ -204,7 +204,7 @@ internal sealed class SimulatedShards : IDisposable
                     return true;
 
                 latest = Math.Max(latest, state.Latest);
-                string words = string.Join(' ', plan.Words([.. Groups.Select(one => one.Describe())], _session));
+                string words = string.Join(' ', plan.ToReplaceArguments([.. Groups.Select(one => one.Describe())], _session));
                 if (this[group].TryCall($"RAFT.SHARDGROUP REPLACEIF {state.Revision}/{latest} {words}")
                     is not { Kind: ':' })
                 {

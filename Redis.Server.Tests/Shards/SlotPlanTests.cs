@@ -18,7 +18,7 @@ internal sealed class SlotPlanTests
         SlotPlan plan = new(before);
         int[] counts = [.. Enumerable.Range(0, count).Select(plan.CountOf)];
         int moved = 0;
-        foreach (SlotBatch batch in plan.Spread(Equal(count)))
+        foreach (SlotBatch batch in plan.PlanRebalance(Equal(count)))
         {
             plan.Begin(batch);
             plan.End(batch);
@@ -30,17 +30,17 @@ internal sealed class SlotPlanTests
         Assert.That(Enumerable.Range(0, count).Sum(plan.CountOf), Is.EqualTo(KeySlot.Count));
         Assert.That(moved,
             Is.InRange(counts.Sum(one => Math.Max(0, one - share - 1)), counts.Sum(one => Math.Max(0, one - share))));
-        Assert.That(plan.Spread(Equal(count)), Is.Empty);
+        Assert.That(plan.PlanRebalance(Equal(count)), Is.Empty);
     }
 
     [Test]
     public void A_group_without_slots_begins_with_one()
     {
         SlotPlan plan = new([Group(0, 0, KeySlot.Count - 1, SlotRole.Stable), Group(1, 0, -1, SlotRole.Stable)]);
-        IReadOnlyList<SlotBatch> batches = plan.Give(Enumerable.Range(0, 600), 1);
+        IReadOnlyList<SlotBatch> batches = plan.PlanMove(Enumerable.Range(0, 600), 1);
         Assert.That(batches.Select(batch => batch.Slots.Count), Is.EqualTo(new[] { 1, 512, 87 }));
         plan.End(batches[0]);
-        Assert.That(plan.Give(Enumerable.Range(0, 600), 1).Select(batch => batch.Slots.Count),
+        Assert.That(plan.PlanMove(Enumerable.Range(0, 600), 1).Select(batch => batch.Slots.Count),
             Is.EqualTo(new[] { 512, 87 }));
     }
 
@@ -49,11 +49,11 @@ internal sealed class SlotPlanTests
     {
         SlotPlan plan = new([Group(0, 0, KeySlot.Count - 1, SlotRole.Stable), Group(1, 0, -1, SlotRole.Stable),
             Group(2, 0, -1, SlotRole.Stable)]);
-        foreach (SlotBatch batch in plan.Spread([1, 2, 0.5]))
+        foreach (SlotBatch batch in plan.PlanRebalance([1, 2, 0.5]))
             plan.End(batch);
         Assert.That(Enumerable.Range(0, 3).Select(plan.CountOf), Is.EqualTo(new[] { 4682, 9362, 2340 }));
 
-        foreach (SlotBatch batch in plan.Spread([1, 0, 1]))
+        foreach (SlotBatch batch in plan.PlanRebalance([1, 0, 1]))
             plan.End(batch);
         Assert.That(Enumerable.Range(0, 3).Select(plan.CountOf), Is.EqualTo(new[] { 8192, 0, 8192 }),
             "a weight of 0 empties a group");
@@ -63,7 +63,7 @@ internal sealed class SlotPlanTests
     [TestCase(SlotRole.Migrating, SlotRole.Importing, 0, 1, TestName = "both know")]
     [TestCase(SlotRole.Importing, SlotRole.Migrating, 1, 0, TestName = "both know, and it goes back")]
     [TestCase(SlotRole.Importing, SlotRole.Importing, 0, 1, TestName = "one knows that it goes back")]
-    [TestCase(SlotRole.Migrating, SlotRole.Stable, 1, SlotPlan.Nobody,
+    [TestCase(SlotRole.Migrating, SlotRole.Stable, 1, SlotPlan.NoGroup,
         TestName = "the old owner does not know that it is over")]
     public void A_move_is_gone_on_with_from_wherever_it_was_left(SlotRole one, SlotRole other, int owner, int target)
     {
@@ -71,7 +71,7 @@ internal sealed class SlotPlanTests
         Assert.That(plan.CountOf(owner), Is.EqualTo(10));
         Assert.That(
             plan.Unfinished.Select(batch => (batch.From, batch.To, batch.Slots.Count)),
-            Is.EqualTo(target == SlotPlan.Nobody ? [] : new[] { (owner, target, 10) }));
+            Is.EqualTo(target == SlotPlan.NoGroup ? [] : new[] { (owner, target, 10) }));
     }
 
     [Test]

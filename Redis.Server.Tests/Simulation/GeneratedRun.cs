@@ -234,7 +234,7 @@ internal sealed class GeneratedRun : IDisposable
         while (log.Count < committed)
         {
             int missing = (int)(committed - log.Count);
-            foreach (LogEntry entry in host.States.Files!.Log!.Slice(log.Count + 1, missing, long.MaxValue).Span)
+            foreach (LogEntry entry in host.Startup.Files!.Log!.Slice(log.Count + 1, missing, long.MaxValue).Span)
             {
                 byte[] payload = entry.Payload.ToArray();
                 log.Add(entry with { Payload = payload });

@@ -39,7 +39,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public IEnumerable<Operation> Blocked => _blocked.Values.Select(waiter => waiter.Operation);
 
     /// <summary>The payload of an application entry, without the id of its proposal.</summary>
-    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => ProposalIdPayload.Names.Unwrap(entry.Payload.Span);
+    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => ProposalIdPayload.Header.Unwrap(entry.Payload.Span);
 
     /// <summary>Whether the user may send the request, as of <see cref="Last"/>.</summary>
     public bool Allows(string user, Operation operation) => user == "default" || operation.Command is null
@@ -55,7 +55,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public void Apply(LogEntry entry, Operation? operation)
     {
         ReadOnlyMemory<byte> payload = entry.Payload;
-        ProposalId name = entry.Type == EntryType.Application ? ProposalIdPayload.Names.Remove(ref payload) : default;
+        ProposalId name = entry.Type == EntryType.Application ? ProposalIdPayload.Header.Remove(ref payload) : default;
         (Last, Time) = (entry.Id.Position, entry.Time);
         Context.Waiting.SessionId = name.Session;
         Context.Proposals.Add(name.Session, name.Sequence);
@@ -98,7 +98,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         ReadOnlyMemory<byte> request = operation.Queued is { } queued
             ? TransactionPayload.Build([.. queued.Select(one => one.Frame)]) : operation.Frame;
         if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user)
-            request = CallerPayload.Build(CallerCache.TextOf(user, Context.Version), request.Span);
+            request = CallerPayload.Build(CallerCache.Serialize(user, Context.Version), request.Span);
 
         Begin(_reply, operation);
         _runner.Prepare(DatabasePayload.Wrap(operation.Session.Database, request));

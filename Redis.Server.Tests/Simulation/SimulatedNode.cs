@@ -224,7 +224,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Does what the log's thread would do next.</summary>
     public void AfterEvent()
     {
-        if (!_isSyncing && Server.Host.States.Files?.Log?.Syncer is { } syncer && syncer.TakeRequest())
+        if (!_isSyncing && Server.Host.Startup.Files?.Log?.Syncer is { } syncer && syncer.TakeRequest())
         {
             _isSyncing = true;
             cluster.Scheduler.After(cluster.RandomTime(cluster.Settings.SyncLatency) + SyncDelay, _process, () =>

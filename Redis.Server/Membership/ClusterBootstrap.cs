@@ -8,7 +8,7 @@ namespace Redis.Server;
 /// imported from a Redis file is in no log entry, so the bootstrap is complete only once that data is in a snapshot.
 /// </summary>
 internal sealed class ClusterBootstrap(
-    Consensus consensus, ServerApplyLoop application, GroupUpgrade upgrade, SharedOptions sharedOptions,
+    Consensus consensus, ServerApplyLoop applyLoop, GroupUpgrade upgrade, SharedOptions sharedOptions,
     Func<Task> assignSlots, SnapshotManager snapshots, ServerOptions options)
 {
     /// <summary>
@@ -39,7 +39,7 @@ internal sealed class ClusterBootstrap(
         if (files.Log!.Last.Index == 0)
             consensus.Step(server => server.Bootstrap(options.AdvertisedAddress));
 
-        while ((hasImported ? application.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L))
+        while ((hasImported ? applyLoop.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L))
             == 0)
         {
             await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
@@ -54,6 +54,6 @@ internal sealed class ClusterBootstrap(
             throw new StorageException($"The imported data could not be saved as the first snapshot: {failure}");
         }
 
-        consensus.Step(_ => files.Founded());
+        consensus.Step(_ => files.MarkBootstrapComplete());
     }
 }

@@ -7,7 +7,7 @@ namespace Redis.Server;
 internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMembershipHost
 {
     /// <summary>The names of the server's options and commands, which the library quotes in its messages.</summary>
-    private static readonly MembershipTerms Terms = new(
+    private static readonly SettingNames Terms = new(
         "raft.bootstrap", "raft.addr", "raft.cluster-name", "raft.id", "raft.remove-dead-after", "RAFT.NODE REMOVE",
         "RAFT.CLUSTER JOIN");
 
@@ -40,12 +40,12 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
         RequestTimeout = raft.ProxyResponseTimeout,
         ResponseTimeout = raft.ResponseTimeout,
         JoinTimeout = raft.JoinTimeout,
-        Terms = Terms,
+        SettingNames = Terms,
     };
 
-    public Task<string> BootstrapAsync(string? clusterId) => host.States.InitAsync(clusterId);
+    public Task<string> BootstrapAsync(string? clusterId) => host.Startup.InitAsync(clusterId);
 
-    public void EnterCluster(string clusterId, int nodeId) => host.States.BecomeMember(clusterId, nodeId);
+    public void EnterCluster(string clusterId, int nodeId) => host.Startup.BecomeMember(clusterId, nodeId);
 
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         host.Consensus.Propose(propose, done);

@@ -20,14 +20,14 @@ internal static partial class Daemon
     private const string ChildVariable = "REDIS_RAFT_DAEMON";
 
     /// <summary>Whether this process is the detached child.</summary>
-    public static bool IsThis => Environment.GetEnvironmentVariable(ChildVariable) is { Length: > 0 };
+    public static bool IsChildProcess => Environment.GetEnvironmentVariable(ChildVariable) is { Length: > 0 };
 
     /// <summary>
     /// Whether this process must launch a child. No child is launched under a supervisor that waits for this process to
     /// exit: systemd (as in Redis) or <c>local-cluster</c>.
     /// </summary>
-    public static bool IsWanted(ServerOptions options) => options.Daemonize
-        && new[] { ChildVariable, ServiceNotification.SocketVariable, LocalNode.StopWithParent }
+    public static bool ShouldLaunch(ServerOptions options) => options.Daemonize
+        && new[] { ChildVariable, ServiceNotification.SocketVariable, LocalNode.StopWithParentVariable }
             .All(name => string.IsNullOrEmpty(Environment.GetEnvironmentVariable(name)));
 
     /// <summary>Starts the child, and returns the launcher's exit code.</summary>
@@ -43,7 +43,7 @@ internal static partial class Daemon
                 "an argument is not UTF-8: write it to the configuration file");
         }
 
-        IReadOnlyList<string> program = LocalClusterPlan.ThisProgram();
+        IReadOnlyList<string> program = LocalClusterPlan.CurrentProcessCommand();
         ProcessStartInfo start = new(program[0], [.. program.Skip(1), .. arguments])
         {
             // The child must not inherit the launcher's standard streams: its runtime would keep duplicates of them
@@ -76,7 +76,7 @@ internal static partial class Daemon
     /// </summary>
     public static Stream? Detach()
     {
-        if (!IsThis)
+        if (!IsChildProcess)
             return null;
         Stream launcher = Console.OpenStandardOutput();
         _ = NewSession();

@@ -38,7 +38,7 @@ internal sealed class IsolatedNode : IIsolatedNode
             throw new StorageException(failure);
     }
 
-    public Task<string> BootstrapAsync() => _host.States.InitAsync(null);
+    public Task<string> BootstrapAsync() => _host.Startup.InitAsync(null);
 
     public void Dispose() => _host.Dispose();
 }

@@ -52,7 +52,7 @@ internal sealed class NodeProcess(
         using PosixSignalRegistration hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP,
             context => context.Cancel = true);
         earlyStop.Dispose();
-        if (Environment.GetEnvironmentVariable(LocalNode.StopWithParent) is { Length: > 0 })
+        if (Environment.GetEnvironmentVariable(LocalNode.StopWithParentVariable) is { Length: > 0 })
             WatchStandardInput();
         try
         {
@@ -141,7 +141,7 @@ internal sealed class NodeProcess(
     /// <summary>Like redis-server, the node continues if the file cannot be written.</summary>
     private void WritePidFile(ILogger logger)
     {
-        string file = options.PidFile.Length == 0 && Daemon.IsThis ? Daemon.DefaultPidFile : options.PidFile;
+        string file = options.PidFile.Length == 0 && Daemon.IsChildProcess ? Daemon.DefaultPidFile : options.PidFile;
         if (file.Length == 0)
             return;
         try

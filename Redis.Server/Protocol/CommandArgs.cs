@@ -20,7 +20,7 @@ internal readonly ref struct CommandArgs
     {
         _frame = frame;
         _ranges = ranges;
-        IsWhole = isWhole;
+        CoversFrame = isWhole;
     }
 
     /// <summary>The whole request as a RESP array; the arguments are slices of it.</summary>
@@ -29,7 +29,7 @@ internal readonly ref struct CommandArgs
     /// <summary>
     /// Whether this view has all arguments of the frame. False if <see cref="From"/> has skipped some.
     /// </summary>
-    public bool IsWhole { get; }
+    public bool CoversFrame { get; }
 
     /// <summary>The positions of the arguments in <see cref="Frame"/>.</summary>
     public ReadOnlySpan<ArgRange> Ranges => _ranges;
@@ -62,7 +62,7 @@ internal readonly ref struct CommandArgs
     /// <summary>
     /// The arguments from <paramref name="first"/> on, as a command of their own (RAFT, DEBUG EXEC, COMMAND GETKEYS).
     /// </summary>
-    public CommandArgs From(int first) => new(_frame, _ranges[first..], IsWhole && first == 0);
+    public CommandArgs From(int first) => new(_frame, _ranges[first..], CoversFrame && first == 0);
 
     /// <summary>Returns the frame's bytes from the given argument to the end.</summary>
     public ReadOnlySpan<byte> Tail(int first) => _frame[_ranges[first].Offset..];

@@ -122,11 +122,11 @@ internal static class Numbers
         }
 
         return double.IsFinite(value) && value != 0
-            ? ShortDouble.Format(value, destination, useShortestDigits) : FormatLongDouble(value, destination);
+            ? ShortDouble.Format(value, destination, useShortestDigits) : FormatDouble17Digits(value, destination);
     }
 
     /// <summary>printf's %.17g, "inf" and "-inf": how Redis 7.0 writes a double. Returns the length.</summary>
-    public static int FormatLongDouble(double value, Span<byte> destination)
+    public static int FormatDouble17Digits(double value, Span<byte> destination)
     {
         if (double.IsInfinity(value))
         {

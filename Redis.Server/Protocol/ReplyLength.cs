@@ -5,7 +5,7 @@ internal static class ReplyLength
 {
     /// <summary>Length of the first value in <paramref name="reply"/>, including any nested values.</summary>
     /// <exception cref="FormatException">The bytes do not hold a complete value.</exception>
-    public static int Of(ReadOnlySpan<byte> reply)
+    public static int Measure(ReadOnlySpan<byte> reply)
     {
         int length = 0;
         long left = 1;

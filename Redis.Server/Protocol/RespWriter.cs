@@ -476,7 +476,7 @@ internal sealed class RespWriter : IDisposable
 
     private int Format(double value, Span<byte> digits) =>
         UsesRedis70Format
-            ? Numbers.FormatLongDouble(value, digits)
+            ? Numbers.FormatDouble17Digits(value, digits)
             : Numbers.FormatDouble(value, digits, UsesShortestDigits);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -23,14 +23,14 @@ internal sealed class ClusterClock(Func<long> wallClock, Func<long> elapsed)
     }
 
     /// <summary>Called periodically on a leader, with the time of the last applied entry.</summary>
-    public void Reached(long clusterTime)
+    public void OnLeaderTick(long clusterTime)
     {
         if (clusterTime > Now)
             _ahead = new Mark(clusterTime, elapsed());
     }
 
     /// <summary>Called periodically on a follower. Resets this clock to the wall clock.</summary>
-    public void Follow() => _ahead = null;
+    public void OnFollowerTick() => _ahead = null;
 
     private sealed record Mark(long Time, long At);
 }

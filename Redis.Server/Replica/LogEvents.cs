@@ -5,7 +5,7 @@ namespace Redis.Server;
 
 /// <summary>Handles the completed and failed syncs of the log, on the log's thread.</summary>
 internal sealed class LogEvents(
-    Consensus consensus, ServerApplyLoop application, CommandMeter meter, Action<Exception> fail, ServerOptions options,
+    Consensus consensus, ServerApplyLoop applyLoop, CommandMeter meter, Action<Exception> fail, ServerOptions options,
     ILogger logger)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
@@ -28,7 +28,7 @@ internal sealed class LogEvents(
     }
 
     private void NoteSlowSync(long milliseconds) =>
-        application.Post(() => meter.Latency.Add("aof-fsync-always", milliseconds));
+        applyLoop.Post(() => meter.Latency.Add("aof-fsync-always", milliseconds));
 
     /// <summary>
     /// Ends the process after a write to the log has failed. The node first stays up until a leader is known, for at

@@ -9,8 +9,8 @@ namespace Redis.Server;
 /// as a new member of one.
 /// </summary>
 internal sealed class NodeStartup(
-    Consensus consensus, Admission admission, NodeIdentity self, RdbLoader loading,
-    ClusterBootstrap founding, ClusterMembership membership, LogEvents logEvents,
+    Consensus consensus, Admission admission, NodeIdentity self, RdbLoader loader,
+    ClusterBootstrap bootstrap, ClusterMembership membership, LogEvents logEvents,
     CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
 {
     private readonly Completion _loaded = new();
@@ -23,7 +23,7 @@ internal sealed class NodeStartup(
     public Task Loaded => _loaded.Task;
 
     /// <summary>The progress of the current load, or of the last one.</summary>
-    public LoadingProgress Loading => loading.Progress;
+    public LoadingProgress Loading => loader.Progress;
 
     /// <summary>
     /// Opens the data directory. If the directory belongs to a cluster member, recovery begins in the background:
@@ -57,12 +57,12 @@ internal sealed class NodeStartup(
         try
         {
             string id = clusterId ?? ReplicaFiles.NewClusterId();
-            bool isImport = loading.HasData(Files!.Snapshots);
+            bool isImport = loader.HasData(Files!.Snapshots);
             if (isImport)
                 await LoadForImportAsync().ConfigureAwait(false);
 
             EnterCluster(id, options.Raft.Id > 0 ? options.Raft.Id : 1, isFounding: true);
-            await founding.RunAsync(Files, isImport).ConfigureAwait(false);
+            await bootstrap.RunAsync(Files, isImport).ConfigureAwait(false);
             admission.State = NodeState.Up;
             return id;
         }
@@ -86,7 +86,7 @@ internal sealed class NodeStartup(
     /// <summary>Cancels a recovery in progress. The files stay open.</summary>
     public void Dispose()
     {
-        loading.Dispose();
+        loader.Dispose();
         _restoring?.Join(options.Raft.ElectionTimeout);
     }
 
@@ -99,14 +99,14 @@ internal sealed class NodeStartup(
             RaftLog log = OpenLog();
             bool mayImport = ClusterBootstrap.MayImport(log);
             bool hasData = files.Snapshots.Exists
-                || (mayImport && files.Identity.IsFounding && loading.HasData(files.Snapshots));
+                || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
             RaftSnapshot? snapshot =
-                hasData ? loading.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
+                hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
             StartServer(snapshot);
             await membership.VerifyIdentityAsync().ConfigureAwait(false);
             bool isImport = hasData && snapshot is null;
             if (files.Identity.IsFounding || isImport)
-                await founding.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
+                await bootstrap.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
 
             admission.State = NodeState.Up;
             _loaded.TrySetResult();
@@ -133,7 +133,7 @@ internal sealed class NodeStartup(
 
     private void EnterCluster(string clusterId, int nodeId, bool isFounding)
     {
-        Files!.Enter(clusterId, nodeId, isFounding);
+        Files!.SaveIdentity(clusterId, nodeId, isFounding);
         OpenLog();
         StartServer(null);
     }
@@ -155,6 +155,6 @@ internal sealed class NodeStartup(
     {
         admission.State = NodeState.Loading;
         await Platform.Yield();
-        loading.Load(Files!.Snapshots, "", mayImport: true);
+        loader.Load(Files!.Snapshots, "", mayImport: true);
     }
 }

@@ -21,9 +21,9 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     private readonly CoreOptions _coreOptions;
     private readonly Completion _ended = new();
     private readonly ClusterClock _time;
-    private readonly WaiterReconciler _orphans;
+    private readonly WaiterReconciler _waiterReconciler;
     private readonly GroupUpgrade _upgrade;
-    private int _retired;
+    private int _wasRemoved;
 
     public RaftHost(
         ServerOptions options, CommandContext context, UserDirectory users, TransportDialer dial,
@@ -36,7 +36,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         _coreOptions = new CoreOptions(options);
         options.Table.OnApply(
             option => option.Name is "raft.quorum-reads" or "raft.election-timeout", _coreOptions.CheckLease);
-        Self = new NodeIdentity(options, () => States!.Files, () => GroupVersion);
+        Self = new NodeIdentity(options, () => Startup!.Files, () => GroupVersion);
         Meter = new CommandMeter(options);
         TimeProvider time = Platform.Time;
         _time = new ClusterClock(() => Clocks.MajorityTime, time.Milliseconds);
@@ -50,7 +50,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Admission, Pause, Self, context, options);
         ReplicaOptions settings = new()
         {
-            ProposalHeader = ProposalIdPayload.Names,
+            ProposalHeader = ProposalIdPayload.Header,
             PoolsPayloads = true,
             DigestSource = new ServerDigests(ApplyLoop, context, options.Raft),
             ConfigureLog = log =>
@@ -78,13 +78,13 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         NodeClient = new NodeClient(options, dial);
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
-        _orphans = new WaiterReconciler(ApplyLoop, Consensus, Self, context, options.Raft, time);
-        ApplyLoop.Blocked.Reconciler = _orphans;
+        _waiterReconciler = new WaiterReconciler(ApplyLoop, Consensus, Self, context, options.Raft, time);
+        ApplyLoop.Blocked.Reconciler = _waiterReconciler;
         LogEvents = new LogEvents(Consensus, ApplyLoop, Meter, Fail, options, _logger);
         ClusterBootstrap bootstrap = new(
-            Consensus, ApplyLoop, _upgrade, SharedOptions, () => Router?.OnFoundedAsync() ?? Task.CompletedTask,
+            Consensus, ApplyLoop, _upgrade, SharedOptions, () => Router?.OnBootstrappedAsync() ?? Task.CompletedTask,
             Snapshots, options);
-        States = new NodeStartup(
+        Startup = new NodeStartup(
             Consensus, Admission, Self, loader, bootstrap, Membership, LogEvents, _coreOptions, Fail, options, _logger);
         ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
@@ -147,9 +147,9 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public RdbSnapshots SnapshotFormat { get; }
 
-    public NodeStartup States { get; }
+    public NodeStartup Startup { get; }
 
-    public SyncStatistics? Syncs => States.Files?.Log?.Statistics;
+    public SyncStatistics? Syncs => Startup.Files?.Log?.Statistics;
 
     public LogEvents LogEvents { get; }
 
@@ -161,7 +161,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public long BackpressureCount => Consensus.Backpressure.HoldCount;
 
-    public long SnapshotBytesReceived => States.Files?.Snapshots.ReceivedBytes ?? 0;
+    public long SnapshotBytesReceived => Startup.Files?.Snapshots.ReceivedBytes ?? 0;
 
     public SnapshotId LatestSnapshot => Snapshots.Latest;
 
@@ -176,7 +176,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
     {
-        States.Open();
+        Startup.Open();
         Replica.StartClock();
     }
 
@@ -212,7 +212,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public void OnRemoved()
     {
-        if (Interlocked.Exchange(ref _retired, 1) == 0)
+        if (Interlocked.Exchange(ref _wasRemoved, 1) == 0)
         {
             _logger.LogWarning("This node was removed from cluster {ClusterId}", Self.ClusterId);
 
@@ -225,11 +225,11 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     public void Dispose()
     {
         Membership.Dispose();
-        States.Dispose();
+        Startup.Dispose();
         Consensus.Dispose();
         Mesh.Dispose();
         Replica.Close();
-        if (_retired != 0)
+        if (_wasRemoved != 0)
             Membership.ArchiveRemovedNode();
         else if (_ended.Task.Exception?.InnerException is RejoinException)
             Membership.ArchiveDamagedNode();
@@ -241,7 +241,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     public void Fail(Exception exception)
     {
         if (exception.GetBaseException() is OutOfMemoryException)
-            exception = NodeFaultException.Of(exception);
+            exception = NodeFaultException.From(exception);
 
         try
         {
@@ -279,7 +279,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     IReadOnlyList<string> IPeerHost.SeedAddresses => Membership.SeedAddresses;
 
-    byte[] IConsensusHost.MemoryRefusal => OutOfMemoryReply.Of(_context.Databases);
+    byte[] IConsensusHost.MemoryRefusal => OutOfMemoryReply.Build(_context.Databases);
 
     bool IConsensusHost.SupportsProposalIds => GroupVersion >= Engine.GroupVersion.ProposalIds;
 
@@ -296,7 +296,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     IApplyLoop IServerHost.ApplyLoop => ApplyLoop;
 
-    LoadingProgress IServerHost.Loading => States.Loading;
+    LoadingProgress IServerHost.Loading => Startup.Loading;
 
     IConsensus IRequestHost.Consensus => Consensus;
 
@@ -320,13 +320,13 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     private void Tick()
     {
         if (Consensus.State.Role == RaftRole.Leader)
-            _time.Reached(ApplyLoop.ClusterTime);
+            _time.OnLeaderTick(ApplyLoop.ClusterTime);
         else
-            _time.Follow();
+            _time.OnFollowerTick();
 
         Consensus.TickIfDue();
         ApplyLoop.GiveBackMemory();
-        _orphans.OnTick();
+        _waiterReconciler.OnTick();
         Ticked?.Invoke();
         if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
         {
@@ -345,7 +345,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         Consensus.Step(server =>
         {
             server.Options = _coreOptions.Current;
-            RaftLog log = States.Files!.Log!;
+            RaftLog log = Startup.Files!.Log!;
             log.MaxCacheBytes = _options.Raft.LogMaxCacheSize;
             log.Fsync = _options.Raft.LogFsync;
         });

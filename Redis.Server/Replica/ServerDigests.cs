@@ -6,7 +6,7 @@ namespace Redis.Server;
 /// Computes the hash of the replicated state that members compare to detect divergence. The work runs in short slices
 /// on the apply loop.
 /// </summary>
-internal sealed class ServerDigests(ServerApplyLoop application, CommandContext context, RaftSection options)
+internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext context, RaftSection options)
     : IDigestSource
 {
     // About a quarter of a millisecond of work, which is how long a request may have to wait for a slice.
@@ -24,14 +24,14 @@ internal sealed class ServerDigests(ServerApplyLoop application, CommandContext 
 
     public void Compute(Action<ComputedDigest?> done)
     {
-        if (_view is not null || application.IsStateIncomplete)
+        if (_view is not null || applyLoop.IsStateIncomplete)
         {
             done(null);
             return;
         }
 
         long began = Platform.Timestamp;
-        _view = new DigestView(context.Databases, context.SnapshotParts, application.ClusterTime);
+        _view = new DigestView(context.Databases, context.SnapshotParts, applyLoop.ClusterTime);
         _cost = Platform.ElapsedSince(began);
         if (Slice(done))
             return;
@@ -51,7 +51,7 @@ internal sealed class ServerDigests(ServerApplyLoop application, CommandContext 
     {
         try
         {
-            application.InvokeInSlices(() => Slice(done), static () => false);
+            applyLoop.InvokeInSlices(() => Slice(done), static () => false);
         }
         catch (OperationCanceledException)
         {

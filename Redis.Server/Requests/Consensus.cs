@@ -11,7 +11,7 @@ namespace Redis.Server;
 internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposable
 {
     private readonly IConsensusHost _host;
-    private readonly ServerApplyLoop _application;
+    private readonly ServerApplyLoop _applyLoop;
     private readonly Admission _admission;
     private readonly PeerMesh _mesh;
     private readonly Func<long> _clock;
@@ -25,7 +25,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     private bool _awaitsGroupVersion;
 
     public Consensus(
-        ServerApplyLoop application, PeerMesh mesh, ElectionPause pause, ProxyCounters counters, IConsensusHost host,
+        ServerApplyLoop applyLoop, PeerMesh mesh, ElectionPause pause, ProxyCounters counters, IConsensusHost host,
         Admission admission, SlotRedirection redirection, LegacyWatchCheck watchCheck,
         WriteAdmission writeAdmission, Func<long> clock, RaftSection options, ReplicaOptions settings,
         ISnapshotFormat snapshots)
@@ -34,16 +34,16 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         _host = host;
         _pause = pause;
         _tracing = settings.Tracing;
-        _application = application;
+        _applyLoop = applyLoop;
         _admission = admission;
         _mesh = mesh;
         _clock = clock;
         _options = options;
         Replica = new RaftReplica<Proposer>(
-            settings, this, application, snapshots, mesh, new ForwardingRules(watchCheck, writeAdmission));
+            settings, this, applyLoop, snapshots, mesh, new ForwardingRules(watchCheck, writeAdmission));
         Replica.StateChanged += OnStateChanged;
         Backpressure = new WriteBackpressure(() => options.ProxyResponseTimeout, Platform.Time);
-        _submitter = new RequestSubmitter(Replica, application, pause, counters, admission, redirection, watchCheck,
+        _submitter = new RequestSubmitter(Replica, applyLoop, pause, counters, admission, redirection, watchCheck,
             writeAdmission, Backpressure, host, options, _tracing);
     }
 
@@ -86,7 +86,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     {
         Replica.Stop();
         Replica.Synchronize(() => Backpressure.Update(0));
-        _application.Signal();
+        _applyLoop.Signal();
     }
 
     public void Submit(RequestStream stream) => _submitter.Submit(stream);
@@ -110,8 +110,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         Replica.Disconnected(from);
         Step(server =>
         {
-            if (_application.WaiterCount > 0 && !_mesh.HasInbound(from))
-                EndWaitsOf(server, from);
+            if (_applyLoop.WaiterCount > 0 && !_mesh.HasInbound(from))
+                CancelBlockedCommandsOf(server, from);
         });
     }
 
@@ -163,7 +163,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     /// </summary>
     public void TickIfDue()
     {
-        if (State.Role == RaftRole.Leader && _application.NextDueTime < _clock()
+        if (State.Role == RaftRole.Leader && _applyLoop.NextDueTime < _clock()
             && Interlocked.Exchange(ref _ticking, 1) == 0
             && !ProposeAsLeader(EntryPayload.TickBytes, _ => Volatile.Write(ref _ticking, 0)))
         {
@@ -203,10 +203,10 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         waiter is { Stream.IsGone: true, Request.MayBlock: true };
 
     void IReplicaHost<Proposer>.OnCommitted(in LogEntry entry, ProposalId id, in Proposer waiter) =>
-        _application.Add(Work.Apply(
+        _applyLoop.Add(Work.Apply(
             entry, waiter, id, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
 
-    void IReplicaHost<Proposer>.OnReadConfirmed(in Proposer reader) => _application.Add(
+    void IReplicaHost<Proposer>.OnReadConfirmed(in Proposer reader) => _applyLoop.Add(
         reader.Stream is { } stream
             ? Work.ConfirmReads(stream, reader.Number) : Work.Run(Call(reader.Done!, ProposalFate.Committed)));
 
@@ -217,7 +217,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
             if (reason == ProposalRefusal.Withdrawn)
                 stream.HasLeftWhileBlocked = true;
 
-            _application.Add(Work.Resolve(stream, waiter.Number, reason switch
+            _applyLoop.Add(Work.Resolve(stream, waiter.Number, reason switch
             {
                 ProposalRefusal.Aborted or ProposalRefusal.Withdrawn => stream.NullReply,
                 ProposalRefusal.TooLarge => Admission.Refusal(ProposeResult.TooLarge),
@@ -228,12 +228,12 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         }
         else
         {
-            _application.Add(Work.Run(Call(waiter.Done!, ProposalFate.Overwritten)));
+            _applyLoop.Add(Work.Run(Call(waiter.Done!, ProposalFate.Overwritten)));
         }
     }
 
-    void IReplicaHost<Proposer>.OnLost(in Proposer waiter, ProposalFate fate) => _application.Add(
-        waiter.Stream is not null ? Work.Lose(waiter) : Work.Run(Call(waiter.Done!, fate)));
+    void IReplicaHost<Proposer>.OnLost(in Proposer waiter, ProposalFate fate) => _applyLoop.Add(
+        waiter.Stream is not null ? Work.Fail(waiter) : Work.Run(Call(waiter.Done!, fate)));
 
     void IReplicaHost<Proposer>.OnProposalRequeued(in Proposer waiter) => waiter.Stream?.ForgetEntry(waiter.Number);
 
@@ -243,7 +243,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         {
             _hasNeverCaughtUp = false;
             _pause.BeginCatchUp();
-            _application.Add(Work.Run(CatchUpAfterStart));
+            _applyLoop.Add(Work.Run(CatchUpAfterStart));
         }
 
         _pause.OnLeaderChanged(change.Leader);
@@ -258,13 +258,13 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     {
         // Skip this if no command can be blocked. The last entry is the no-op of this leader's term, but any other
         // unapplied entry may hold a blocking command.
-        if (_application.WaiterCount == 0 && _application.AppliedIndex >= server.Cursors.Last - 1)
+        if (_applyLoop.WaiterCount == 0 && _applyLoop.AppliedIndex >= server.Cursors.Last - 1)
             return;
 
         foreach (Raft.Core.Member member in server.Configuration.Members)
         {
             if (member.Id != server.NodeId && !_mesh.IsConnected(member.Id))
-                EndWaitsOf(server, member.Id);
+                CancelBlockedCommandsOf(server, member.Id);
         }
     }
 
@@ -306,7 +306,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     // A separate method, because a lambda in OnCommitted would allocate its closure for every entry.
     private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);
 
-    private void EndWaitsOf(RaftServer server, int node)
+    private void CancelBlockedCommandsOf(RaftServer server, int node)
     {
         if (server.Role == RaftRole.Leader && _host.SupportsProposalIds
             && server.Propose(SessionEndedPayload.Build(node, currentSession: 0), out _) == ProposeResult.Accepted)

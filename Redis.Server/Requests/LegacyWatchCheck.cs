@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// unapplied entries will do, so any such entry that might change a watched key aborts the transaction. Called under
 /// the consensus lock.
 /// </summary>
-internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable table)
+internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable table)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _keys = [];
@@ -20,33 +20,33 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable
     /// already marked the watch set, and later changes are found in the log.
     /// </remarks>
     public bool AreUnchanged(WatchSet watches, RaftServer server, RaftLog log) =>
-        IsUntouched(watches, application.AppliedIndex, application.MovingWaiterCount > 0, log)
+        IsUntouched(watches, applyLoop.AppliedIndex, applyLoop.SecondKeyWriterCount > 0, log)
             && !watches.AbortsExec && watches.EarliestExpiry >= server.NextEntryTime;
 
     /// <summary>Whether the keys that a client of a follower watches are certainly unchanged.</summary>
     public bool AreUnchanged(WatchCondition condition, RaftServer server, RaftLog log) =>
-        condition.Applied >= log.Base.Index && condition.Watches.EarliestExpiry >= server.NextEntryTime
+        condition.AppliedIndex >= log.Base.Index && condition.Watches.EarliestExpiry >= server.NextEntryTime
             && IsUntouched(
-                condition.Watches, condition.Applied, condition.Moves || application.MovingWaiterCount > 0, log);
+                condition.Watches, condition.AppliedIndex, condition.HasSecondKeyWriters || applyLoop.SecondKeyWriterCount > 0, log);
 
     /// <summary>
     /// The condition that a follower sends with the transaction; null if a watched key has changed already.
     /// </summary>
     public WatchCondition? ConditionOf(WatchSet watches)
     {
-        WatchCondition condition = new(application.AppliedIndex, application.MovingWaiterCount > 0, watches);
+        WatchCondition condition = new(applyLoop.AppliedIndex, applyLoop.SecondKeyWriterCount > 0, watches);
         return watches.AbortsExec ? null : condition;
     }
 
     /// <summary>Whether no entry after an index can change a watched key.</summary>
     /// <param name="watches">The watched keys.</param>
     /// <param name="applied">The index up to which the watched keys are known to be unchanged.</param>
-    /// <param name="moves">
+    /// <param name="hasSecondKeyWriters">
     /// Whether a blocked command has a destination key, as BLMOVE does. Any entry could wake that command, which would
     /// then write a key that does not appear in the entry.
     /// </param>
     /// <param name="log">The leader's log.</param>
-    private bool IsUntouched(WatchSet watches, long applied, bool moves, RaftLog log)
+    private bool IsUntouched(WatchSet watches, long applied, bool hasSecondKeyWriters, RaftLog log)
     {
         long index = applied + 1;
         while (index <= log.Last.Index)
@@ -57,7 +57,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable
 
             foreach (ref readonly LogEntry entry in entries)
             {
-                if (entry.Type == EntryType.Application && (moves || MayChange(watches, entry.Payload.Span)))
+                if (entry.Type == EntryType.Application && (hasSecondKeyWriters || MayChange(watches, entry.Payload.Span)))
                     return false;
 
                 index++;
@@ -69,7 +69,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop application, CommandTable
 
     private bool MayChange(WatchSet watches, ReadOnlySpan<byte> payload)
     {
-        payload = ProposalIdPayload.Names.Unwrap(payload);
+        payload = ProposalIdPayload.Header.Unwrap(payload);
         Envelope envelope = new(payload);
         int database = envelope.Database;
         payload = envelope.Request;

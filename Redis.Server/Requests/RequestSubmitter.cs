@@ -8,15 +8,15 @@ namespace Redis.Server;
 /// Turns a connection's batch of staged requests into proposals and one request for a read index, in a single step of
 /// Raft. A leader appends the writes, and a follower forwards them. Called on network threads.
 /// </summary>
-internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerApplyLoop application, ElectionPause pause,
+internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerApplyLoop applyLoop, ElectionPause pause,
     ProxyCounters counters, Admission admission, SlotRedirection redirection, LegacyWatchCheck watchCheck,
-    WriteAdmission writeAdmission, WriteBackpressure intake, IConsensusHost host, RaftSection options,
+    WriteAdmission writeAdmission, WriteBackpressure backpressure, IConsensusHost host, RaftSection options,
     RaftTracing tracing)
 {
     // A payload of this size or more is copied before the consensus lock is taken, because the copy is slow.
     private const int LargePayload = 1024 * 1024;
 
-    private static readonly int ProposalIdSize = ProposalIdPayload.Names.Size;
+    private static readonly int ProposalIdSize = ProposalIdPayload.Header.Size;
 
     /// <summary>The index of the log's last entry when this node started.</summary>
     public long RecoveredIndex { get; set; }
@@ -51,7 +51,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     /// </summary>
     public bool HasAppliedRecoveredLog(RaftServer server)
     {
-        long applied = application.AppliedIndex;
+        long applied = applyLoop.AppliedIndex;
         RaftLog log = replica.Files!.Log!;
         return server.Role == RaftRole.Leader
             ? applied >= log.Base.Index && log.TermAt(applied) == server.Term
@@ -65,7 +65,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         {
             // The applied index is read before Propose checks the watch set, so that no change up to that index can be
             // missed.
-            write.Header = [.. WatchedPayload.Header(watches, application.AppliedIndex), .. write.Header ?? []];
+            write.Header = [.. WatchedPayload.Header(watches, applyLoop.AppliedIndex), .. write.Header ?? []];
             write.CarriesWatches = true;
         }
 
@@ -112,7 +112,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         }
 
         if (needsAdvance)
-            application.Add(Work.Advance(stream));
+            applyLoop.Add(Work.Advance(stream));
     }
 
     /// <summary>
@@ -126,7 +126,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
             : admission.State == NodeState.Up && IsCatchingUp(stream, server) ? Admission.LoadingData
             : admission.Refusal(server);
         if (forwards)
-            counters.Forwarded(stream.StagedCount);
+            counters.OnSubmittedToLeader(stream.StagedCount);
 
         if (refusal is null)
             return new Plan(stream.LoginRefusal, stream.LoginRefusal, forwards);
@@ -142,14 +142,14 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     {
         // A request may have been admitted just before this node began to load a snapshot. It is still forwarded, like
         // the client's earlier requests, instead of being refused with LOADING.
-        bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsOn);
+        bool isUp = admission.State == NodeState.Up || (admission.HasStarted && pause.IsActive);
         return isUp && (server.Leader != 0 || replica.ExpectsLeader)
             && (host.ForwardsRequests || (host.SupportsProposalIds && OnlyPublishes(stream)));
     }
 
     /// <summary>Whether the requests would be forwarded, or wait for a leader, if this node had caught up.</summary>
     private bool IsCatchingUp(RequestStream stream, RaftServer? server) => pause.IsCatchingUp
-        && (pause.IsOn || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));
+        && (pause.IsActive || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));
 
     /// <summary>
     /// Whether the batch's reads and writes are all PUBLISH commands. These are forwarded even if raft.follower-proxy
@@ -190,7 +190,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
         byte[]? refusal = write.Watches is { AbortsExec: true } ? stream.NullReply
-            : intake.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
+            : backpressure.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
             : forwards ? null // ForwardingRules makes the following checks when the leader appends it
             : write is { Watches: { } watches, CarriesWatches: false }
                 && !watchCheck.AreUnchanged(watches, server, replica.Files!.Log!) ? stream.NullReply
@@ -225,7 +225,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         ProposeResult result = replica.Append(payload, new Proposer(stream, write.Number), out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
-            intake.OnProposed(payload.Length);
+            backpressure.OnProposed(payload.Length);
             if (write.MayBlock || (write.Command is null && stream.Client.IsProxied))
                 stream.SetEntry(write.Number, entry.Position);
         }
@@ -236,7 +236,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     private static void Refuse(RequestStream stream, ClientRequest request, byte[] refusal)
     {
         request.Resolve(refusal);
-        if (stream.StopsAtRefusal && SlotRefusal.IsOfNode(refusal))
+        if (stream.StopsAtRefusal && SlotRefusal.AppliesToWholeNode(refusal))
             stream.Refusal = refusal;
     }
 
@@ -260,7 +260,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         }
 
         if (hasProposalId)
-            ProposalIdPayload.Names.Write(payload.Span, replica.Session);
+            ProposalIdPayload.Header.Write(payload.Span, replica.Session);
 
         return payload;
     }

@@ -63,7 +63,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     /// <summary>
     /// The number of blocked commands that will write a second key when they are woken, as BLMOVE does. Thread-safe.
     /// </summary>
-    public int MovingWaiterCount => _context.Databases.Blocked.SecondKeyWriters;
+    public int SecondKeyWriterCount => _context.Databases.Blocked.SecondKeyWriters;
 
     public void Add(in Work work)
     {
@@ -137,7 +137,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     protected override int Prefetch(ReadOnlySpan<Work> upcoming)
     {
         int count = Math.Min(upcoming.Length, Engine.Prefetch.MaxKeys);
-        if (!KeyPrefetcher.PaysFor(count))
+        if (!KeyPrefetcher.IsWorthwhile(count))
             return count;
 
         foreach (ref readonly Work work in upcoming[..count])
@@ -161,11 +161,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             case WorkKind.ConfirmReads:
                 work.Stream!.ConfirmedThrough = work.Number;
                 break;
-            case WorkKind.LoseWrite:
-                work.Stream!.LoseWrite(work.Number);
+            case WorkKind.FailWrite:
+                work.Stream!.FailInDoubtWrite(work.Number);
                 break;
-            case WorkKind.LoseReads:
-                work.Stream!.LoseReads(work.Number);
+            case WorkKind.FailReads:
+                work.Stream!.FailUnconfirmedReads(work.Number);
                 break;
             case WorkKind.Resolve:
                 work.Stream!.Resolve(work.Number, work.Entry.Payload);
@@ -302,6 +302,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     private static void Skip(in Work work)
     {
         PayloadBlock.Release(work.Entry.Payload);
-        work.Stream?.LoseWrite(work.Number);
+        work.Stream?.FailInDoubtWrite(work.Number);
     }
 }

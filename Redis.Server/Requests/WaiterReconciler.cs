@@ -13,7 +13,7 @@ namespace Redis.Server;
 /// suspends waiters (<see cref="BlockingCommands.BeginTerm"/>) until their node confirms that their clients are still
 /// connected. The leader removes the waiters of nodes that do not answer.
 /// </remarks>
-internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus consensus, NodeIdentity self,
+internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus consensus, NodeIdentity self,
     CommandContext context, RaftSection options, TimeProvider time) : IWaiterReconciler
 {
     // The time between two checks, in milliseconds.
@@ -30,7 +30,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
 
     private BlockedClients Blocked => context.Databases.Blocked;
 
-    private BlockedRequests Requests => application.Blocked;
+    private BlockedRequests Requests => applyLoop.Blocked;
 
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
@@ -41,7 +41,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
             return;
 
         _nextCheck = now + Interval;
-        application.Post(() =>
+        applyLoop.Post(() =>
         {
             AbandonStalledWaits(isCutOff);
             Reconcile();
@@ -52,7 +52,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
     public void ReconcileSoon()
     {
         if (Interlocked.Exchange(ref _isPosted, 1) == 0)
-            application.Post(Reconcile);
+            applyLoop.Post(Reconcile);
     }
 
     public void OnWaiterWithoutClient(long session)
@@ -88,7 +88,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
         long ownTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
         bool needsConfirmation = false;
         _hasSuspendedOrphans = false;
-        foreach (BlockedClient waiter in Blocked.InOrderOfArrival)
+        foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
             if (waiter.IncarnationId != session && (waiter.IncarnationId != 0 || waiter.Id.Term != ownTerm))
             {
@@ -129,7 +129,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
         foreach ((EntryPosition id, _) in Requests.Clients)
         {
             if (Blocked.Find(id) is { Deadline: < long.MaxValue } waiter)
-                dueAt[id] = _dueAt.GetValueOrDefault(id, now + (waiter.Deadline - application.ClusterTime));
+                dueAt[id] = _dueAt.GetValueOrDefault(id, now + (waiter.Deadline - applyLoop.ClusterTime));
         }
 
         _dueAt = dueAt;
@@ -150,17 +150,17 @@ internal sealed class WaiterReconciler(ServerApplyLoop application, Consensus co
         if (consensus.State.Role != RaftRole.Leader)
             return;
 
-        HashSet<int> nodes = [.. Blocked.InOrderOfArrival
+        HashSet<int> nodes = [.. Blocked.InArrivalOrder
             .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != self.NodeId)
             .Select(static waiter => waiter.Node)];
         if (nodes.Count == 0)
             return;
 
-        nodes.ExceptWith(consensus.Read(static (server, _) => Answering(server), []));
+        nodes.ExceptWith(consensus.Read(static (server, _) => ResponsivePeers(server), []));
         foreach (int node in nodes)
             consensus.ProposeAsLeader(SessionEndedPayload.Build(node, currentSession: 0), static _ => { });
     }
 
-    private static IEnumerable<int> Answering(RaftServer server) =>
+    private static IEnumerable<int> ResponsivePeers(RaftServer server) =>
         [.. server.Status().Peers.Where(peer => peer.Silence < server.Options.ElectionTimeout).Select(peer => peer.Id)];
 }

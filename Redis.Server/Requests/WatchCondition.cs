@@ -5,18 +5,18 @@ namespace Redis.Server;
 /// <summary>
 /// The watched keys that a follower forwards with a transaction, for the leader's <see cref="LegacyWatchCheck"/>.
 /// </summary>
-/// <param name="Applied">The follower's applied index, up to which the keys are unchanged.</param>
-/// <param name="Moves">
+/// <param name="AppliedIndex">The follower's applied index, up to which the keys are unchanged.</param>
+/// <param name="HasSecondKeyWriters">
 /// Whether, at that index, a blocked command had a destination key, as BLMOVE does. Any later entry could wake that
 /// command, which would then write a key that does not appear in the entry.
 /// </param>
 /// <param name="Watches">The watched keys.</param>
-internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches) : IProposalCondition
+internal sealed record WatchCondition(long AppliedIndex, bool HasSecondKeyWriters, WatchSet Watches) : IProposalCondition
 {
     /// <summary>
     /// A condition that always fails, because its applied index (-1) precedes the start of every log.
     /// </summary>
-    public static WatchCondition Unmet { get; } = new(Applied: -1, Moves: false, new WatchSet());
+    public static WatchCondition Unmet { get; } = new(AppliedIndex: -1, HasSecondKeyWriters: false, new WatchSet());
 
     /// <summary>The encoded length: Applied, Moves, the earliest expiry, and each database with its keys.</summary>
     public int Length
@@ -38,7 +38,7 @@ internal sealed record WatchCondition(long Applied, bool Moves, WatchSet Watches
     public void Write(Span<byte> destination)
     {
         PayloadWriter writer = new PayloadWriter(destination)
-            .Put(Applied).Put((byte)(Moves ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
+            .Put(AppliedIndex).Put((byte)(HasSecondKeyWriters ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
         foreach (WatchedKeys keys in Watches.Databases)
         {
             writer = writer.Put(keys.Database).Put((byte)(keys.AnyExisted ? 1 : 0)).Put(keys.Keys.Count);

@@ -9,7 +9,7 @@ internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapsh
 
     public void Save(RdbExtras extras)
     {
-        if (proposals.IsAny)
+        if (proposals.HasRecords)
             extras.Add(Field, proposals.Encode());
     }
 

@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// Loads an RDB file, at startup or when the leader has sent one. A background thread reads it into a second set of
 /// databases, so the apply loop keeps answering INFO and similar commands, and only swaps the databases at the end.
 /// </summary>
-internal sealed class RdbLoader(CommandContext context, ServerApplyLoop application, ServerOptions options,
+internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoop, ServerOptions options,
     ILogger logger) : IDisposable
 {
     private const int ChecksumLength = 8;
@@ -61,9 +61,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applicat
         {
             bool isUndamaged = IsUndamaged(store, exception);
             throw mayImport && fields is null
-                ? isUndamaged ? SnapshotRefusedException.OfUnsupported(store.Path, exception)
-                    : SnapshotRefusedException.OfDamagedCopy(store.Path, exception)
-                : isUndamaged ? SnapshotRefusedException.OfNewerVersion(store.Path, exception)
+                ? isUndamaged ? SnapshotRefusedException.ForUnsupported(store.Path, exception)
+                    : SnapshotRefusedException.ForDamagedCopy(store.Path, exception)
+                : isUndamaged ? SnapshotRefusedException.ForNewerVersion(store.Path, exception)
                     : new SnapshotDamagedException(store.Path, exception);
         }
     }
@@ -86,11 +86,11 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applicat
         };
         Databases loaded = new() { Now = fields?.Time ?? Platform.UnixMilliseconds };
         Progress = new LoadingProgress(reader, file.Length);
-        application.Invoke(context.Databases.Flush);
+        applyLoop.Invoke(context.Databases.Flush);
         using (Platform.Time.CreateTimer(_ => Report(path), null, ReportInterval, ReportInterval))
             reader.Load(loaded, _stop.Token);
 
-        application.Invoke(() => Adopt(loaded, reader.Extras));
+        applyLoop.Invoke(() => Adopt(loaded, reader.Extras));
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
             Platform.UnixMilliseconds - Progress.StartedAt);
         return reader.Offset;
@@ -104,14 +104,14 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applicat
         if (store.Exists && IsOwnSnapshot(store))
             return false;
 
-        InitialLoad load = new(store.Exists ? store.Path : null, LoadBase, application.Invoke, _stop.Token);
+        InitialLoad load = new(store.Exists ? store.Path : null, LoadBase, applyLoop.Invoke, _stop.Token);
         try
         {
             return _initialData.Any(data => data.TryLoad(load));
         }
         catch
         {
-            application.Invoke(() => Adopt(new Databases { Now = Platform.UnixMilliseconds }, []));
+            applyLoop.Invoke(() => Adopt(new Databases { Now = Platform.UnixMilliseconds }, []));
             throw;
         }
     }
@@ -139,11 +139,11 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applicat
         }
         catch (RdbUnsupportedException exception)
         {
-            throw SnapshotRefusedException.OfUnsupported(file.Name, exception);
+            throw SnapshotRefusedException.ForUnsupported(file.Name, exception);
         }
         catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
         {
-            throw SnapshotRefusedException.OfDamagedCopy(file.Name, exception);
+            throw SnapshotRefusedException.ForDamagedCopy(file.Name, exception);
         }
     }
 

@@ -9,7 +9,7 @@ namespace Redis.Server;
 /// decides when a snapshot is taken.
 /// </summary>
 internal sealed class RdbSnapshots(
-    ServerApplyLoop application, RdbLoader loading, Admission admission, ElectionPause pause, NodeIdentity self,
+    ServerApplyLoop applyLoop, RdbLoader loader, Admission admission, ElectionPause pause, NodeIdentity self,
     CommandContext context, ServerOptions options) : ISnapshotFormat
 {
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
@@ -31,7 +31,7 @@ internal sealed class RdbSnapshots(
     /// Why no snapshot may be taken now, or null. While a replacement data set is being copied into the cluster, its
     /// chunks exist only in the log, so the log must not be compacted.
     /// </summary>
-    public string? Obstacle => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
+    public string? BlockedReason => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
         : context.Replacement.Copy is not null ? "the cluster is copying data that replace its own"
         : null;
 
@@ -56,15 +56,15 @@ internal sealed class RdbSnapshots(
         return "raft.snapshot-disable-load is set";
     }
 
-    public RaftSnapshot Load(SnapshotStore store) => loading.Load(store, self.ClusterId)!;
+    public RaftSnapshot Load(SnapshotStore store) => loader.Load(store, self.ClusterId)!;
 
-    public void OnLoaded(RaftSnapshot snapshot) => application.OnSnapshotInstalled(snapshot);
+    public void OnLoaded(RaftSnapshot snapshot) => applyLoop.OnSnapshotInstalled(snapshot);
 
     /// <summary>
     /// Stops a script from waiting for the log entry with the result of a node-local command. The received snapshot may
     /// cover that entry, which would then never arrive.
     /// </summary>
-    public void OnReceived() => application.ScriptAnswers.Abandon();
+    public void OnReceived() => applyLoop.ScriptAnswers.Abandon();
 
     public void OnInstallStarted()
     {
@@ -78,7 +78,7 @@ internal sealed class RdbSnapshots(
         pause.EndCatchUp();
     }
 
-    public void OnRejected() => application.OnSnapshotRejected();
+    public void OnRejected() => applyLoop.OnSnapshotRejected();
 
     /// <summary>
     /// Writes the state into memory and loads it from there (DEBUG RELOAD). Called on the apply loop, while no snapshot
@@ -88,7 +88,7 @@ internal sealed class RdbSnapshots(
     {
         SnapshotSink sink = new(long.MaxValue);
         RdbExtras extras =
-            Extras(new SnapshotFields(application.LastApplied, application.ClusterTime, self.ClusterId, members));
+            Extras(new SnapshotFields(applyLoop.LastApplied, applyLoop.ClusterTime, self.ClusterId, members));
         using (SnapshotView view = SnapshotView.Begin(context.Databases, extras, sink, compress: true))
         {
             while (!view.Step(int.MaxValue))
@@ -100,7 +100,7 @@ internal sealed class RdbSnapshots(
         sink.WriteTo(file);
         file.Position = 0;
         RdbReader reader = new(file, context.Options);
-        Databases loaded = new() { Now = application.ClusterTime };
+        Databases loaded = new() { Now = applyLoop.ClusterTime };
         reader.Load(loaded);
         context.Databases.ReplaceWith(loaded);
         foreach (ISnapshotPart part in context.SnapshotParts)
@@ -141,7 +141,7 @@ internal sealed class RdbSnapshots(
     {
         try
         {
-            application.InvokeInSlices(() => sink.IsAborted || view.Step(SliceBytes), () => sink.IsFull);
+            applyLoop.InvokeInSlices(() => sink.IsAborted || view.Step(SliceBytes), () => sink.IsFull);
         }
         catch (OperationCanceledException)
         {

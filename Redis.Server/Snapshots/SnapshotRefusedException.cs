@@ -10,17 +10,17 @@ internal sealed class SnapshotRefusedException(string file, string what, string 
     : StorageException($"'{file}' {what}: {cause.Message}. Nothing was changed. {advice}", cause)
 {
     /// <summary>This node's own snapshot is undamaged, but has a newer format.</summary>
-    public static SnapshotRefusedException OfNewerVersion(string file, Exception cause) => new(
+    public static SnapshotRefusedException ForNewerVersion(string file, Exception cause) => new(
         file, "is whole, but cannot be loaded by this version",
         "Start the version of this program that made the file, or a newer one.", cause);
 
     /// <summary>A file to import holds something that this server does not support.</summary>
-    public static SnapshotRefusedException OfUnsupported(string file, Exception cause) => new(
+    public static SnapshotRefusedException ForUnsupported(string file, Exception cause) => new(
         file, "is whole, but cannot be loaded here",
         "Remove what is named on the server that made the file, save there again, and put the new file here.", cause);
 
     /// <summary>A file to import was damaged when it was copied.</summary>
-    public static SnapshotRefusedException OfDamagedCopy(string file, Exception cause) => new(
+    public static SnapshotRefusedException ForDamagedCopy(string file, Exception cause) => new(
         file, "is damaged",
         "Copy it once more from the server that made it; redis-check-rdb tells there whether that one is in order.",
         cause);

@@ -52,7 +52,7 @@ internal static class ClusterMap
     /// One list of node addresses per group. The groups need not be linked to each other yet.
     /// </param>
     /// <exception cref="IOException">A group has no leader, or its nodes do not reply.</exception>
-    public static IReadOnlyList<MappedGroup> Ask(NodeAccess access,
+    public static IReadOnlyList<MappedGroup> Discover(NodeAccess access,
         params IReadOnlyList<IReadOnlyList<string>> known)
     {
         Dictionary<string, MappedGroup> found = new(StringComparer.Ordinal);

@@ -76,7 +76,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// <summary>INFO raft of the given node. If it cannot be read, prints the reason and returns null.</summary>
     private RaftInfo? QuerySeed(TextWriter output, bool json)
     {
-        RaftInfo? seed = RaftInfo.Ask(host, port, ReplyTimeout, access, out string refusal);
+        RaftInfo? seed = RaftInfo.Query(host, port, ReplyTimeout, access, out string refusal);
         if (seed is null)
         {
             output.WriteLine(json
@@ -89,7 +89,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     private IEnumerable<MemberStatus> QueryPeers(RaftInfo seed) =>
-        seed.Members.Select(member => Ask(member, seed.Field("raft_dbid")));
+        seed.Members.Select(member => QueryMember(member, seed.Field("raft_dbid")));
 
     /// <summary>Prints the status, and returns whether there is a leader.</summary>
     private bool Show(TextWriter output, bool json)
@@ -111,13 +111,13 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         return leader > 0;
     }
 
-    private MemberStatus Ask(RaftMember member, string clusterId)
+    private MemberStatus QueryMember(RaftMember member, string clusterId)
     {
         string refusal = "";
         RaftInfo? answer = HostPort.TryParse(member.Address, out string memberHost, out int memberPort)
-            ? RaftInfo.Ask(memberHost, memberPort, ReplyTimeout, access, out refusal)
+            ? RaftInfo.Query(memberHost, memberPort, ReplyTimeout, access, out refusal)
             : null;
-        return MemberStatus.Of(member, clusterId, answer, refusal);
+        return MemberStatus.Create(member, clusterId, answer, refusal);
     }
 
     /// <summary>
@@ -143,7 +143,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// <summary>Prints a line for each group of a sharded cluster.</summary>
     private void ShowGroups(TextWriter output)
     {
-        IReadOnlyList<GroupStatus> groups = GroupStatus.Ask(host, port, access, ReplyTimeout);
+        IReadOnlyList<GroupStatus> groups = GroupStatus.Query(host, port, access, ReplyTimeout);
         if (groups.Count == 0)
             return;
         output.WriteLine();

@@ -20,19 +20,19 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
         : $"{Id,-32} {Leader,-22} {Nodes,5} {Slots,6} {Leaving,8} {Keys,12}";
 
     /// <summary>Queries all groups that a node knows; empty if its group is alone.</summary>
-    public static IReadOnlyList<GroupStatus> Ask(string host, int port, NodeAccess access, TimeSpan timeout)
+    public static IReadOnlyList<GroupStatus> Query(string host, int port, NodeAccess access, TimeSpan timeout)
     {
         IReadOnlyList<IGrouping<string, string[]>> groups = NodesAt(host, port, access, timeout);
-        return groups.Count > 1 ? [.. groups.Select(group => Ask([.. group], access, timeout))] : [];
+        return groups.Count > 1 ? [.. groups.Select(group => Query([.. group], access, timeout))] : [];
     }
 
-    private static GroupStatus Ask(List<string[]> nodes, NodeAccess access, TimeSpan timeout)
+    private static GroupStatus Query(List<string[]> nodes, NodeAccess access, TimeSpan timeout)
     {
         string id = nodes[0][0][..ShardGroup.IdLength];
         foreach (string address in nodes.Select(AddressOf))
         {
             (string host, int port) = HostPort.Parse(address);
-            if (RaftInfo.Ask(host, port, timeout, access) is not { IsLeader: true } info
+            if (RaftInfo.Query(host, port, timeout, access) is not { IsLeader: true } info
                 || info.Field("raft_dbid") != id
                 || NodesAt(host, port, access, timeout).FirstOrDefault(group => group.Key == id) is not { } own)
             {

@@ -15,7 +15,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     private int _next;
 
     /// <summary>How long a call keeps looking for a leader.</summary>
-    public TimeSpan Patience { get; set; } = TimeSpan.FromSeconds(60);
+    public TimeSpan RetryTimeout { get; set; } = TimeSpan.FromSeconds(60);
 
     /// <summary>The nodes to try when the leader is unknown.</summary>
     public IReadOnlyList<string> Addresses { get; set; } = addresses;
@@ -49,7 +49,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                 if (reply.MovedTo is { } leader && leader != Address)
                 {
                     SwitchTo(leader);
-                    if (Stopwatch.GetElapsedTime(start) < Patience / 2)
+                    if (Stopwatch.GetElapsedTime(start) < RetryTimeout / 2)
                         continue;
                 }
                 else
@@ -69,7 +69,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                 SwitchTo(Addresses[_next++ % Addresses.Count]);
             }
 
-            if (Stopwatch.GetElapsedTime(start) > Patience)
+            if (Stopwatch.GetElapsedTime(start) > RetryTimeout)
                 throw new IOException(failure);
 
             Thread.Sleep(RetryInterval);

@@ -86,7 +86,7 @@ internal sealed class LocalCluster : IDisposable
         {
             foreach (LocalNode node in group.Nodes)
             {
-                RaftInfo? info = node.Ask();
+                RaftInfo? info = node.QueryInfo();
                 changes.Observe(node.Number, info); // records what the table shows
                 _output.WriteLine(
                     $"{node.Number,-5} {node.Port,-6} {info?.Role ?? "?",-9} {node.ProcessId,-8} {node.Directory}");
@@ -124,7 +124,7 @@ internal sealed class LocalCluster : IDisposable
                     _output.WriteLine($"         {LocalNode.CommandLine(plan, node.Number)}");
                 }
                 // A node that was restarted by hand replies on the same port.
-                RaftInfo? info = RaftInfo.Ask(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
+                RaftInfo? info = RaftInfo.Query(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
                 if (changes.Observe(node.Number, info) is { } change)
                     Report(change);
             }

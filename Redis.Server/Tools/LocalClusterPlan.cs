@@ -35,7 +35,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         Groups == 1 ? [this] : [.. Enumerable.Range(0, Groups).Select(PlanOf)];
 
     /// <summary>The server to start, and its first arguments; by default this executable.</summary>
-    public IReadOnlyList<string> Program { get; init; } = ThisProgram();
+    public IReadOnlyList<string> Program { get; init; } = CurrentProcessCommand();
 
     /// <summary>
     /// Declares the arguments of local-cluster, and returns the function that makes a plan from them.
@@ -189,7 +189,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     ];
 
     /// <summary>The command that starts this program: its executable, or dotnet and its assembly.</summary>
-    public static IReadOnlyList<string> ThisProgram()
+    public static IReadOnlyList<string> CurrentProcessCommand()
     {
         string program = Environment.ProcessPath!;
         bool isDotnet = Path.GetFileNameWithoutExtension(program) == "dotnet";

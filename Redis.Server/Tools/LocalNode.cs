@@ -6,7 +6,7 @@ namespace Redis.Server.Tools;
 internal sealed class LocalNode : IDisposable
 {
     /// <summary>The environment variable that makes a node stop when its standard input is closed.</summary>
-    public const string StopWithParent = "REDIS_RAFT_STOP_WITH_PARENT";
+    public const string StopWithParentVariable = "REDIS_RAFT_STOP_WITH_PARENT";
 
     private readonly Process _process;
     private readonly NodeAccess _access;
@@ -42,7 +42,7 @@ internal sealed class LocalNode : IDisposable
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        start.Environment[StopWithParent] = "1";
+        start.Environment[StopWithParentVariable] = "1";
         return new LocalNode(plan, number, Process.Start(start)!);
     }
 
@@ -51,8 +51,8 @@ internal sealed class LocalNode : IDisposable
         string.Join(' ', plan.Program.Concat(plan.ArgumentsOf(number)).Select(ConfigTokenizer.Quote));
 
     /// <summary>INFO raft; null if the node does not reply.</summary>
-    public RaftInfo? Ask() => HasExited
-        ? null : RaftInfo.Ask(LocalClusterPlan.Host, Port, TimeSpan.FromSeconds(1), _access);
+    public RaftInfo? QueryInfo() => HasExited
+        ? null : RaftInfo.Query(LocalClusterPlan.Host, Port, TimeSpan.FromSeconds(1), _access);
 
     /// <summary>Opens an authenticated connection.</summary>
     /// <exception cref="IOException">The node does not reply.</exception>

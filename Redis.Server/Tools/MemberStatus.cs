@@ -20,7 +20,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     /// <param name="clusterId">The expected cluster.</param>
     /// <param name="answer">The reply, if there was one.</param>
     /// <param name="refusal">The error reply, if there was one.</param>
-    public static MemberStatus Of(RaftMember member, string clusterId, RaftInfo? answer, string refusal)
+    public static MemberStatus Create(RaftMember member, string clusterId, RaftInfo? answer, string refusal)
     {
         long id = long.Parse(member.Id, CultureInfo.InvariantCulture);
         string failure = answer is null ? (refusal.Length > 0 ? refusal : "no answer")

@@ -9,7 +9,7 @@ internal sealed class NodeRefusalException(string address, string answer) : IOEx
     public string Answer { get; } = answer.Split(". ")[0].TrimEnd('.');
 
     /// <summary>Whether authentication or authorization failed, so that a retry is pointless.</summary>
-    public bool IsDenial => LoginRefusal.Is(Answer);
+    public bool IsDenial => LoginRefusal.IsLoginError(Answer);
 }
 
 /// <summary>The credentials and TLS settings with which a tool connects to nodes.</summary>

@@ -13,7 +13,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
     public IReadOnlyList<LocalNode> Nodes => _nodes;
 
     /// <summary>The current leader, or null.</summary>
-    public LocalNode? Leader => _nodes.Find(n => n.Ask() is { IsLeader: true });
+    public LocalNode? Leader => _nodes.Find(n => n.QueryInfo() is { IsLeader: true });
 
     /// <summary>Starts all processes and waits until they reply.</summary>
     /// <exception cref="IOException">A node has exited, or did not reply in time.</exception>
@@ -23,7 +23,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
             _nodes.Add(LocalNode.Start(plan, number));
         foreach (LocalNode node in _nodes)
         {
-            WaitFor($"node {node.Number} to answer on port {node.Port}", () => node.Ask() is { State: not "loading" });
+            WaitFor($"node {node.Number} to answer on port {node.Port}", () => node.QueryInfo() is { State: not "loading" });
             progress.WriteLine($"  node {node.Number} answers on port {node.Port}");
         }
     }
@@ -32,7 +32,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
     /// <exception cref="IOException">A node replied with an error, or the group did not form in time.</exception>
     public void Form()
     {
-        LocalNode? member = _nodes.Find(n => n.Ask() is { IsUninitialized: false });
+        LocalNode? member = _nodes.Find(n => n.QueryInfo() is { IsUninitialized: false });
         if (member is null)
         {
             member = _nodes[0];
@@ -45,7 +45,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         }
         foreach (LocalNode node in _nodes)
         {
-            if (node == member || node.Ask() is not { IsUninitialized: true })
+            if (node == member || node.QueryInfo() is not { IsUninitialized: true })
                 continue;
             WaitFor("a leader", () => Leader is not null);
             Command(node, "RAFT.CLUSTER", "JOIN", $"{LocalClusterPlan.Host}:{member.Port}");
@@ -53,7 +53,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         }
         // A new node becomes a voter only when it has caught up. Until then the group tolerates no failure.
         WaitFor("all nodes to vote",
-            () => _nodes.TrueForAll(n => n.Ask() is { IsSettled: true } info
+            () => _nodes.TrueForAll(n => n.QueryInfo() is { IsSettled: true } info
                 && info.Number("raft_num_voting_nodes") >= plan.Nodes));
     }
 

@@ -53,11 +53,11 @@ internal sealed class RaftInfo
             ? number : 0;
 
     /// <summary>Queries INFO raft; null if there is no reply in time, or the server is not a node.</summary>
-    public static RaftInfo? Ask(string host, int port, TimeSpan timeout, NodeAccess? access = null) =>
-        Ask(host, port, timeout, access ?? NodeAccess.Plain, out _);
+    public static RaftInfo? Query(string host, int port, TimeSpan timeout, NodeAccess? access = null) =>
+        Query(host, port, timeout, access ?? NodeAccess.Plain, out _);
 
     /// <summary>Queries INFO raft, and also returns the node's error reply, or an empty string.</summary>
-    public static RaftInfo? Ask(string host, int port, TimeSpan timeout, NodeAccess access, out string refusal)
+    public static RaftInfo? Query(string host, int port, TimeSpan timeout, NodeAccess access, out string refusal)
     {
         refusal = "";
         try

@@ -130,8 +130,8 @@ internal sealed class StorageBenchmark(StoragePlan plan, string directory)
         node.WaitForExit(Limit);
         long started = Stopwatch.GetTimestamp();
         using LocalNode restarted = LocalNode.Start(nodes, node.Number);
-        WaitFor(what, () => restarted.Ask() is { State: "up" } info
-            && info.Number("raft_last_applied_index") >= (leader.Ask()?.Number("raft_current_index") ?? long.MaxValue));
+        WaitFor(what, () => restarted.QueryInfo() is { State: "up" } info
+            && info.Number("raft_last_applied_index") >= (leader.QueryInfo()?.Number("raft_current_index") ?? long.MaxValue));
         Say(what, Stopwatch.GetElapsedTime(started).TotalSeconds, "s");
         restarted.AskToStop();
         restarted.WaitForExit(Limit);
@@ -142,10 +142,10 @@ internal sealed class StorageBenchmark(StoragePlan plan, string directory)
         LocalClusterPlan more = nodes with { Nodes = 4 };
         Directory.CreateDirectory(more.DirectoryOf(4));
         using LocalNode node = LocalNode.Start(more, 4);
-        WaitFor("node 4", () => node.Ask() is not null);
+        WaitFor("node 4", () => node.QueryInfo() is not null);
         long started = Stopwatch.GetTimestamp();
         Call(node, "RAFT.CLUSTER", "JOIN", $"{LocalClusterPlan.Host}:{leader.Port}");
-        WaitFor("node 4 to vote", () => node.Ask() is { State: "up" } info && info.Field("raft_is_voting") == "yes");
+        WaitFor("node 4 to vote", () => node.QueryInfo() is { State: "up" } info && info.Field("raft_is_voting") == "yes");
         Say("a new node joins until it votes", Stopwatch.GetElapsedTime(started).TotalSeconds, "s");
         node.AskToStop();
         node.WaitForExit(Limit);

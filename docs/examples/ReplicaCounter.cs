@@ -34,7 +34,7 @@ public sealed class ReplicaCounter
         ReplicaCounter counter = new();
         ReplicaFiles files = new(directory, "counter.log", "counter.snapshot");
         if (!files.IsMember)
-            files.Enter(ReplicaFiles.NewClusterId(), nodeId: 1, isFounding: false);
+            files.SaveIdentity(ReplicaFiles.NewClusterId(), nodeId: 1, isFounding: false);
 
         counter.Node.Open(files);
         counter.Node.Start(new RaftOptions());

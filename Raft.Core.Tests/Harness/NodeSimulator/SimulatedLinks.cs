@@ -81,7 +81,7 @@ internal sealed class SimulatedLink : IPeerLink
 
     public LongAppends Appends { get; }
 
-    public int LongProposal => LongFrame;
+    public int LargeProposalBytes => LongFrame;
 
     public IFrameLane OpenLane()
     {

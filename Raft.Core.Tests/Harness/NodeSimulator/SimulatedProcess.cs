@@ -32,7 +32,7 @@ internal sealed class SimulatedProcess : IDisposable
         Clients = new SimulatedCallers(world, this);
         Machine = new ListMachine(id, world.Ledger);
         using ReplicaFiles files = new(Folder, "log", "snapshot", _disk);
-        files.Enter("simulated", id, isFounding: false);
+        files.SaveIdentity("simulated", id, isFounding: false);
         StoreId = files.Identity.StoreId;
     }
 

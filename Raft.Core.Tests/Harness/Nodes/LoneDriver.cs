@@ -22,8 +22,8 @@ internal sealed class LoneDriver
 
     public LoneDriver(RaftOptions options)
     {
-        _files.Enter("cluster", 1, isFounding: false);
-        _files.Vote(1, 0);
+        _files.SaveIdentity("cluster", 1, isFounding: false);
+        _files.SaveTermAndVote(1, 0);
         DiskBudget room = new(static () => long.MaxValue, static () => long.MaxValue, _time, NullLogger.Instance);
         _log = _files.OpenLog(log => room.Begin(_files, log) with { HasThread = false }, NullLogger.Instance);
         ClusterConfiguration members = ClusterConfiguration.Empty.With(new Member(1, true, "", _files.Identity.StoreId))
@@ -86,7 +86,7 @@ internal sealed class LoneDriver
 
     LongAppends IPeerLink.Appends { get; } = new(static () => null, int.MaxValue);
 
-    int IPeerLink.LongProposal => Long;
+    int IPeerLink.LargeProposalBytes => Long;
 
     public void Propose(params string[] words)
     {

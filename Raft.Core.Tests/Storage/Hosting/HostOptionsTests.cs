@@ -87,7 +87,7 @@ public sealed class HostOptionsTests
         };
         host.Adjust(node => node with { Raft = node.Raft with { Priority = 1 } });
         host.Adjust(node => node with { Timeout = 2 * node.Timeout });
-        RaftNodeOptions node = host.ForNode(NullLoggerFactory.Instance);
+        RaftNodeOptions node = host.ToNodeOptions(NullLoggerFactory.Instance);
         Assert.That((node.Raft.Priority, node.Timeout), Is.EqualTo((1, TimeSpan.FromSeconds(2))));
     }
 
@@ -98,6 +98,6 @@ public sealed class HostOptionsTests
             new ConfigurationBuilder().AddCommandLine([.. settings.Select(setting => $"--Raft:{setting}")]).Build());
         services.AddRaftNode<TestCounters, long>().BindConfiguration("Raft");
         using ServiceProvider provider = services.BuildServiceProvider();
-        return provider.GetRequiredService<IOptions<RaftHostOptions>>().Value.ForNode(NullLoggerFactory.Instance);
+        return provider.GetRequiredService<IOptions<RaftHostOptions>>().Value.ToNodeOptions(NullLoggerFactory.Instance);
     }
 }

@@ -116,7 +116,7 @@ public sealed class RoleTests
         await using RaftTestCluster<long> cluster =
             await RaftTestCluster.StartAsync(
                 1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
-        NodeAnswer answer = await cluster[0].Member.DecideAsync(
+        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
             new(MembershipChange.Join, "other:1", NodeCodec.Version, Role: MemberRole.Learner));
         Assert.That(answer.Text, Does.Contain("AllowDowngrade"));
         Assert.That(cluster[0].Members, Has.Count.EqualTo(1));

@@ -36,7 +36,7 @@ internal sealed class SeedNameTests
     {
         SeedNamePolicy plan = Policy("a");
         BootstrapState own = new("a", BootstrapState.Waiting, "", plan.Seeds);
-        string? With(SeedReply other) => plan.Obstacle([new("1", own, ""), other]);
+        string? With(SeedReply other) => plan.GetWaitReason([new("1", own, ""), other]);
         Assert.That(With(new("2", null, "refused")), Is.EqualTo("2 does not answer (refused)"));
         Assert.That(With(new("2", own with { Seeds = "x:1,y:1" }, "")),
             Is.EqualTo("2 has another Seeds, x:1,y:1"));
@@ -56,7 +56,7 @@ internal sealed class SeedNameTests
         SeedNamePolicy plan = Policy("a");
         SeedReply Answer(char node, string address) => new(
             address, node == '-' ? null : new BootstrapState($"{node}", BootstrapState.Waiting, "", plan.Seeds), "");
-        string? Round() => plan.Obstacle(
+        string? Round() => plan.GetWaitReason(
         [
             .. v4.Select((node, i) => Answer(node, $"10.0.0.{i}:1")),
             .. v6.Select((node, i) => Answer(node, $"[fd00::{i}]:1")),
@@ -98,7 +98,7 @@ internal sealed class SeedNameTests
     }
 
     private static SeedNamePolicy Policy(string instance) =>
-        new("tasks.server:6379", 3, instance, new MembershipTerms());
+        new("tasks.server:6379", 3, instance, new SettingNames());
 
     /// <summary>Nodes named by letters, which also serve as their addresses.</summary>
     private sealed class Nodes(string letters)
@@ -112,7 +112,7 @@ internal sealed class SeedNameTests
         public string Round(params string[] views)
         {
             Dictionary<char, string> said = _plans.ToDictionary(plan => plan.Key, plan => plan.Value.Seeds);
-            return string.Concat(views.Where(view => _plans[view[0]].Obstacle([.. view[2..].Select(letter =>
+            return string.Concat(views.Where(view => _plans[view[0]].GetWaitReason([.. view[2..].Select(letter =>
                 new SeedReply($"{letter}", new BootstrapState($"{letter}", BootstrapState.Waiting, "",
                     said[letter]), ""))]) is null).Select(view => view[0]));
         }

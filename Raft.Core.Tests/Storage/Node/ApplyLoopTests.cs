@@ -152,7 +152,7 @@ public sealed class ApplyLoopTests
         public void Start()
         {
             ReplicaFiles files = new(_directory.Path, "log", "snapshot");
-            files.Enter("cluster", nodeId: 1, isFounding: false);
+            files.SaveIdentity("cluster", nodeId: 1, isFounding: false);
             Node.Open(files);
             Node.Start(new RaftOptions());
             Node.Step(static server => server.Bootstrap("n1:1"));

@@ -19,7 +19,7 @@ public sealed class EmptyNodeStartTests
         await using TestCluster cluster = new(3);
         using Other first = new(cluster, 1);
         using Other second = new(cluster, 2);
-        first.Answer = second.Answer = new NodeAnswer(NodeReply.Elsewhere, cluster.Addresses[0]);
+        first.Answer = second.Answer = new NodeAnswer(NodeReply.Redirect, cluster.Addresses[0]);
         await cluster.StartAsync(0);
         await TestCluster.UntilAsync(() => first.Questions > 2 && second.Questions > 2);
         Assert.That(cluster[0].NodeId, Is.Zero);
@@ -44,7 +44,7 @@ public sealed class EmptyNodeStartTests
         await cluster.StartAsync(2);
         await FailsWithAsync(cluster[2], $"ClusterName is {ClusterNames.Quote(existing)} at {cluster.Addresses[0]}, "
             + $"and {ClusterNames.Quote(joining)} on this node");
-        NodeAnswer answer = await cluster[0].Member.DecideAsync(
+        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
             new(MembershipChange.Join, cluster.Addresses[2], NodeCodec.Version, joining));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused), "the leader checks it too");
         Assert.That(cluster[0].Members, Has.Count.EqualTo(2));
@@ -57,7 +57,7 @@ public sealed class EmptyNodeStartTests
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(2, _ => new TestCounters());
         RaftNode<long> leader = cluster[await cluster.LeaderAsync()];
-        NodeAnswer answer = await leader.Member.DecideAsync(new(MembershipChange.Remove, "another", 2));
+        NodeAnswer answer = await leader.Member.HandleRequestAsync(new(MembershipChange.Remove, "another", 2));
         Assert.That(answer.Text, Does.Contain("another cluster"));
         Assert.That(leader.Members, Has.Count.EqualTo(2));
     }
@@ -133,7 +133,7 @@ public sealed class EmptyNodeStartTests
 
         NodeAnswer INodeHost.Admit(in Greeting greeting) => new(NodeReply.Refused, "a test");
 
-        Task<NodeAnswer> INodeHost.DecideAsync(MembershipFrame question)
+        Task<NodeAnswer> INodeHost.HandleRequestAsync(MembershipFrame request)
         {
             Questions++;
             return Task.FromResult(Answer);
@@ -143,7 +143,7 @@ public sealed class EmptyNodeStartTests
 
         void INodeHost.Disconnected(int from, SendQueue back) => Assert.Fail("No node may stay.");
 
-        void INodeHost.Removed()
+        void INodeHost.OnRemoved()
         {
             // No handshake is expected.
         }

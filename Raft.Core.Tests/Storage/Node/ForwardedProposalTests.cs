@@ -54,7 +54,7 @@ internal sealed class ForwardedProposalTests
     public void Deduplication_state_of_an_earlier_term_is_discarded()
     {
         ProposalDeduplicator taken = new();
-        taken.Begin(term: 2, session: 7, oldest: 1, isFirst: true)!.Take(1);
+        taken.Begin(term: 2, session: 7, oldest: 1, isFirst: true)!.RecordAppended(1);
         Assert.That(taken.Begin(term: 4, session: 7, oldest: 2, isFirst: false), Is.Null,
             "its first frame has not come");
         Assert.That(taken.Begin(term: 4, session: 7, oldest: 1, isFirst: true)!.IsNew(1, out _));
@@ -91,7 +91,7 @@ internal sealed class ForwardedProposalTests
 
         LongAppends IPeerLink.Appends => throw new NotSupportedException();
 
-        int IPeerLink.LongProposal => int.MaxValue;
+        int IPeerLink.LargeProposalBytes => int.MaxValue;
 
         public void Receive(bool isFirst, long oldest, params byte[] numbers)
         {

@@ -213,7 +213,7 @@ internal sealed class ForwardingRecoveryTests
 
         restored.Restore(atLeader.Encode());
         _node.Driver.Steps.Step(
-            _ => _node.Driver.Forwarding.FailHeldBySnapshot(new EntryId(2, 1), restored.Latest(run)));
+            _ => _node.Driver.Forwarding.FailCoveredBySnapshot(new EntryId(2, 1), restored.Latest(run)));
         _node.BeOverwritten(3);
         Assert.That(_node.TakeSent(), Is.Empty);
         Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));

@@ -28,16 +28,16 @@ public sealed class LongAppendsTests
     [Test]
     public void Heartbeats_replace_later_appends_until_a_long_append_is_acknowledged()
     {
-        Assert.That(_appends.Route(Append(after: 4, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
+        Assert.That(_appends.Route(Append(after: 4, size: 10), snapshotPermit: 0).Entries.Length, Is.EqualTo(1));
         Assert.That(_lane.Frames, Is.Zero);
 
-        AppendRequest instead = _appends.Route(Append(after: 5, size: Long), saveTurn: 0);
+        AppendRequest instead = _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
         Assert.That((instead.Entries.Length, instead.Previous.Index, _lane.Frames), Is.EqualTo((0, 5, 1)));
-        instead = _appends.Route(Append(after: 6, size: 10), saveTurn: 0);
+        instead = _appends.Route(Append(after: 6, size: 10), snapshotPermit: 0);
         Assert.That((instead.Entries.Length, instead.Previous.Index, _lane.Frames), Is.EqualTo((0, 5, 2)));
 
         _appends.OnReply(Reply(success: true, match: 6));
-        Assert.That(_appends.Route(Append(after: 7, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
+        Assert.That(_appends.Route(Append(after: 7, size: 10), snapshotPermit: 0).Entries.Length, Is.EqualTo(1));
     }
 
     /// <summary>
@@ -47,22 +47,22 @@ public sealed class LongAppendsTests
     [Test]
     public void A_lost_acknowledgement_is_requested_again()
     {
-        _appends.Route(Append(after: 5, size: Long), saveTurn: 0);
+        _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
         _appends.OnReply(Reply(success: true, match: 5));
-        AppendRequest instead = _appends.Route(Append(after: 5, size: Long), saveTurn: 0);
+        AppendRequest instead = _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
         Assert.That((instead.Entries.Length, _lane.Frames), Is.EqualTo((0, 2)));
         Assert.That(_lane.LastHasEntries, Is.False, "what it carries already is not sent twice");
 
         _appends.OnReply(Reply(success: true, match: 6));
-        Assert.That(_appends.Route(Append(after: 6, size: 10), saveTurn: 0).Entries.Length, Is.EqualTo(1));
+        Assert.That(_appends.Route(Append(after: 6, size: 10), snapshotPermit: 0).Entries.Length, Is.EqualTo(1));
     }
 
     [Test]
     public void When_the_second_connection_has_ended_nothing_is_held_back()
     {
-        _appends.Route(Append(after: 5, size: Long), saveTurn: 0);
+        _appends.Route(Append(after: 5, size: Long), snapshotPermit: 0);
         _lane.Dispose();
-        Assert.That(_appends.Route(Append(after: 6, size: 10), saveTurn: 0).Previous.Index, Is.EqualTo(6));
+        Assert.That(_appends.Route(Append(after: 6, size: 10), snapshotPermit: 0).Previous.Index, Is.EqualTo(6));
     }
 
     private static AppendRequest Append(long after, int size) => new(

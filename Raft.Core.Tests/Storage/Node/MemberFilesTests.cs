@@ -13,9 +13,9 @@ internal sealed class MemberFilesTests
         using TemporaryDirectory directory = new();
         using (ReplicaFiles before = new(directory["node"], "log", "snapshot"))
         {
-            before.Enter("cluster", 1, isFounding: false);
+            before.SaveIdentity("cluster", 1, isFounding: false);
             before.OpenLog(static log => log, NullLogger.Instance);
-            before.Vote(term: 7, votedFor: 3);
+            before.SaveTermAndVote(term: 7, votedFor: 3);
         }
 
         using ReplicaFiles files = new(directory["node"], "log", "snapshot");

@@ -57,7 +57,7 @@ public sealed class NodeTlsTests
             host.CertificateFile, [certificate.ExportCertificatePem(), intermediate.ExportCertificatePem()]);
         File.WriteAllText(host.KeyFile, certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
         File.WriteAllText(host.AuthoritiesFile, authority.ExportCertificatePem());
-        cluster.Options = host.ForNode(NullLoggerFactory.Instance);
+        cluster.Options = host.ToNodeOptions(NullLoggerFactory.Instance);
         await cluster.StartAsync(0, 1);
         Assert.That(await cluster[1].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(1));
     }

@@ -38,7 +38,7 @@ internal sealed class ProposalDeduplicationTests
         for (int value = 1; value <= 2; value++)
         {
             named.Add(new byte[] { 0 }, value);
-            Assert.That(named.TryPeek(term: 5, out _) && named.Send(term: 5) == value);
+            Assert.That(named.TryPeek(term: 5, out _) && named.MarkSent(term: 5) == value);
         }
 
         named.TryResolve(new EntryId(6, 10), number: 0, out _);
@@ -49,7 +49,7 @@ internal sealed class ProposalDeduplicationTests
         named.TryResolve(new EntryId(7, 11), number: 0, out _);
         List<(int Value, long Number)> sent = [];
         while (named.TryPeek(term: 7, out OutstandingProposal<int> next))
-            sent.Add((next.Waiter, named.Send(term: 7)));
+            sent.Add((next.Waiter, named.MarkSent(term: 7)));
 
         Assert.That(sent, Is.EqualTo(new[] { (1, 3L), (2, 4L) }));
     }
@@ -59,10 +59,10 @@ internal sealed class ProposalDeduplicationTests
     {
         OutstandingProposals<string> named = new();
         named.Add(new byte[] { 0 }, "first");
-        long late = named.Send(term: 5);
+        long late = named.MarkSent(term: 5);
         named.TryAbandon(out _, out _);
         named.Add(new byte[] { 0 }, "second");
-        long number = named.Send(term: 5);
+        long number = named.MarkSent(term: 5);
 
         Assert.That(named.TryResolve(new EntryId(5, 10), late, out _), Is.False);
         Assert.That(named.TryResolve(new EntryId(5, 11), number, out string waiter));
@@ -190,7 +190,7 @@ internal sealed class ProposalDeduplicationTests
             Member member = _members[number];
             int value = ++_values;
             member.Proposed.Add(value);
-            if (number == _leader && !member.Named.IsAny)
+            if (number == _leader && !member.Named.HasProposals)
                 member.Pending.Add(Append(number, 0, value), value);
             else
                 member.Named.Add(BitConverter.GetBytes(value), value);
@@ -215,12 +215,12 @@ internal sealed class ProposalDeduplicationTests
 
             List<(long, int)> sent = [];
             while (sent.Count < 5 && member.Named.TryPeek(_term, out OutstandingProposal<int> next))
-                sent.Add((member.Named.Send(_term), next.Waiter));
+                sent.Add((member.Named.MarkSent(_term), next.Waiter));
 
             if (sent.Count > 0)
             {
                 member.ToLeader.Enqueue(new Message(
-                    _term, member.Named.OldestNumber, member.IsNewConnection || member.SentTerm != _term, sent));
+                    _term, member.Named.OldestSequence, member.IsNewConnection || member.SentTerm != _term, sent));
                 (member.SentTerm, member.IsNewConnection) = (_term, false);
             }
         }
@@ -257,7 +257,7 @@ internal sealed class ProposalDeduplicationTests
                 }
                 else
                 {
-                    run.Take(name);
+                    run.RecordAppended(name);
                     Append(number, name, value);
                 }
             }
@@ -272,7 +272,7 @@ internal sealed class ProposalDeduplicationTests
             if (answer.Reason == PutOff)
                 member.IsNewConnection = true;
             else
-                member.Named.Refused(answer.Number, answer.Reason);
+                member.Named.RecordRefusal(answer.Number, answer.Reason);
 
             AnswerRefused(member, 0);
         }
@@ -349,7 +349,7 @@ internal sealed class ProposalDeduplicationTests
             member.Applied = _random.Next(member.Applied + 1, _committed + 1);
             Entry[] held = [.. _log.Take(member.Applied).Where(entry => entry.Member == number)];
             long latest = held.Select(entry => entry.Number).DefaultIfEmpty().Max();
-            while (member.Named.TryTakeHeld(_log[member.Applied - 1].Id, latest, out int lost))
+            while (member.Named.TryTakeCoveredBySnapshot(_log[member.Applied - 1].Id, latest, out int lost))
             {
                 member.Lost.Add(lost);
                 member.Answered.Add(lost);

@@ -23,7 +23,7 @@ public sealed class ProposalsWithoutIdTests
         using NodeMember member = new(options, (_, _) => network, loop, loop.Snapshots, NullLogger.Instance);
         using RaftReplica replica = member.Replica;
         replica.Open(options.OpenFiles());
-        replica.Files!.Enter("cluster", nodeId: 1, isFounding: false);
+        replica.Files!.SaveIdentity("cluster", nodeId: 1, isFounding: false);
         member.Start();
         if (leads)
             member.Step(static server => server.Bootstrap("n1:1"));
@@ -50,7 +50,7 @@ public sealed class ProposalsWithoutIdTests
 
         public LongAppends Appends { get; } = new(static () => null, int.MaxValue);
 
-        public int LongProposal => int.MaxValue;
+        public int LargeProposalBytes => int.MaxValue;
 
         public IFrameLane? OpenLane() => null;
 

@@ -189,14 +189,14 @@ internal sealed class RaftDriverTests
         }
 
         Assert.That(_node.TakeCommits(), Has.Count.EqualTo(Writes).And.All.LessThan(_node.Last));
-        _node.Wait(CommitNotifier.Latest);
+        _node.Wait(CommitNotifier.MaxDelay);
         Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last }));
         _node.Wait(TimeSpan.FromSeconds(1));
         Assert.That(_node.TakeCommits(), Is.Empty);
 
         _node.Propose("alone");
         _node.Commit();
-        _node.Wait(CommitNotifier.Soonest);
+        _node.Wait(CommitNotifier.MinDelay);
         Assert.That(_node.TakeCommits(), Is.EqualTo(new[] { _node.Last - 1, _node.Last }));
     }
 

@@ -11,7 +11,7 @@ internal sealed class RaftStepsTests
     public void Input_after_a_failed_input_is_refused()
     {
         using ReplicaFiles files = new("/data", "log", "snapshot", new FaultyDisk());
-        files.Enter("cluster", 1, isFounding: false);
+        files.SaveIdentity("cluster", 1, isFounding: false);
         Host host = new();
         RaftSteps steps = new(host, TimeProvider.System);
         steps.Start(files.OpenLog(static log => log with { HasThread = false }, NullLogger.Instance),

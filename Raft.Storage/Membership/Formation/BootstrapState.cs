@@ -34,7 +34,7 @@ public sealed record BootstrapState(
 internal sealed record SeedReply(string Address, BootstrapState? State, string Failure)
 {
     /// <summary>Why this seed cannot be an initial member now; null if it can.</summary>
-    public string? Obstacle(MembershipTerms terms) => State?.Phase switch
+    public string? GetWaitReason(SettingNames terms) => State?.Phase switch
     {
         null => $"{Address} does not answer ({Failure})",
         BootstrapState.Waiting => null,

@@ -21,14 +21,14 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     private readonly IBootstrapPolicy? _policy = context.Options switch
     {
         { Seeds: [var name], ExpectedNodes: > 0 and int count } =>
-            new SeedNamePolicy(name, count, context.Instance, context.Terms),
+            new SeedNamePolicy(name, count, context.Instance, context.SettingNames),
         { Seeds.Count: > 0 } => new SeedListPolicy(context),
         _ => null,
     };
 
     private readonly long _createdAt = Platform.TickCount;
     private (string? Obstacle, LogLevel Level) _logged;
-    private volatile string? _obstacle;
+    private volatile string? _waitReason;
     private volatile bool _isEnabled;
     private volatile bool _isJoining;
     private volatile bool _isComplete;
@@ -51,7 +51,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>What formation is waiting for; null if nothing is known. Thread-safe.</summary>
-    public string? Obstacle => _obstacle;
+    public string? WaitReason => _waitReason;
 
     /// <summary>Whether this node started on the directory of a removed member. Thread-safe.</summary>
     public bool WasRemoved { get; private set; }
@@ -76,7 +76,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         {
             context.Logger.LogWarning(
                 "This node was removed from its cluster, so {Seeds} has no effect. To let it join again, empty its "
-                + "data directory, or call {Join}", context.Terms.Seeds, context.Terms.Join);
+                + "data directory, or call {Join}", context.SettingNames.Seeds, context.SettingNames.Join);
         }
     }
 
@@ -91,11 +91,11 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             while (context.ClusterId.Length == 0
                 && await TryFormAsync(_policy, stopping).ConfigureAwait(false) is { } why)
             {
-                Report(why);
+                ReportWaitReason(why);
                 await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
             }
 
-            _obstacle = null;
+            _waitReason = null;
             await AnnounceAddressAsync(_policy, stopping).ConfigureAwait(false);
             if (wasEmpty || context.Options.HasFixedAddress)
                 await RemoveFormerIdsAsync(stopping).ConfigureAwait(false);
@@ -129,15 +129,15 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
             if (missing.Length > 0)
             {
-                Report($"the new cluster waits for {string.Join(", ", missing)} to join, and has "
-                    + $"{string.Join(", ", members.Select(member => member.Address))}. {context.Terms.Seeds} must "
-                    + $"spell each address exactly as the {context.Terms.Address} of that node");
+                ReportWaitReason($"the new cluster waits for {string.Join(", ", missing)} to join, and has "
+                    + $"{string.Join(", ", members.Select(member => member.Address))}. {context.SettingNames.Seeds} must "
+                    + $"spell each address exactly as the {context.SettingNames.Address} of that node");
             }
 
             await Platform.Delay(PollInterval, stopping).ConfigureAwait(false);
         }
 
-        _obstacle = null;
+        _waitReason = null;
     }
 
     /// <summary>Returns the seeds at which other members of this node's cluster reply.</summary>
@@ -160,7 +160,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         SeedReply[] identified = [.. members.Where(member => member.State!.ClusterId.Length > 0)];
         if (identified.DistinctBy(member => member.State!.ClusterId).Count() > 1)
         {
-            return $"the nodes of {context.Terms.Seeds} belong to different clusters: "
+            return $"the nodes of {context.SettingNames.Seeds} belong to different clusters: "
                 + string.Join(", ", identified.Select(member => $"{member.Address} to {member.State!.ClusterId}"));
         }
 
@@ -175,17 +175,17 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
         if (Array.Find(replies, reply => reply.State is { } state && state.ClusterName != name) is { } other)
         {
-            return $"{context.Terms.ClusterName} is {ClusterNames.Quote(other.State!.ClusterName)} at {other.Address}, "
+            return $"{context.SettingNames.ClusterName} is {ClusterNames.Quote(other.State!.ClusterName)} at {other.Address}, "
                 + $"and {ClusterNames.Quote(name)} on this node";
         }
 
-        if (policy.Obstacle(replies) is { } obstacle)
+        if (policy.GetWaitReason(replies) is { } obstacle)
             return obstacle;
 
         string clusterId = await context.Host.BootstrapAsync(null).ConfigureAwait(false);
         context.Logger.LogInformation(
             "All {Count} nodes of {Seeds} have answered: bootstrapped cluster {ClusterId}",
-            replies.Select(reply => reply.State?.Instance).OfType<string>().Distinct().Count(), context.Terms.Seeds,
+            replies.Select(reply => reply.State?.Instance).OfType<string>().Distinct().Count(), context.SettingNames.Seeds,
             clusterId);
         return null;
     }
@@ -268,7 +268,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     private (bool IsDone, int Former, string? Leader) FindFormerId(RaftServer server)
     {
         ClusterConfiguration configuration = server.Configuration;
-        if (configuration.Find(server.NodeId) is not { } self || !self.HasItsRole())
+        if (configuration.Find(server.NodeId) is not { } self || !self.HasIntendedRole())
             return default;
 
         // A learner replaces no voter.
@@ -306,14 +306,14 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     /// Logs why no cluster has formed: whenever the reason changes, and again once the wait has lasted long enough to
     /// deserve a warning.
     /// </summary>
-    private void Report(string obstacle)
+    private void ReportWaitReason(string reason)
     {
-        _obstacle = obstacle;
+        _waitReason = reason;
         bool isOverdue = Platform.TickCount - _createdAt >= context.Options.WarnAfter?.TotalMilliseconds;
         LogLevel level = isOverdue ? LogLevel.Warning : LogLevel.Information;
-        if (_logged != (obstacle, level))
-            context.Logger.Log(level, "No cluster yet: {Reason}", obstacle);
+        if (_logged != (reason, level))
+            context.Logger.Log(level, "No cluster yet: {Reason}", reason);
 
-        _logged = (obstacle, level);
+        _logged = (reason, level);
     }
 }

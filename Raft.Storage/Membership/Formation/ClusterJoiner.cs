@@ -45,7 +45,7 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
     }
 
     private async Task<(string From, MembershipReply Reply)> RequestIdAsync(
-        IReadOnlyList<string> addresses, CancellationToken abandoned, CancellationToken limit)
+        IReadOnlyList<string> addresses, CancellationToken stopRetrying, CancellationToken limit)
     {
         MembershipRequest request;
         try
@@ -64,7 +64,7 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
 
         MembershipClient client = new(context, request) { Failed = LogOnce };
         (string From, MembershipReply Reply) result =
-            await client.SendAsync(addresses, abandoned, limit).ConfigureAwait(false);
+            await client.SendAsync(addresses, stopRetrying, limit).ConfigureAwait(false);
         while (result.Reply.Status == MembershipStatus.Retry && !IsOver())
         {
             _lastFailure = $"cannot join through {result.From}: {result.Reply.Text}";
@@ -74,14 +74,14 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
 
             // If the timeout cut this round short, the previous reply is the more informative one.
             (string From, MembershipReply Reply) latest =
-                await client.SendAsync(addresses, abandoned, limit).ConfigureAwait(false);
+                await client.SendAsync(addresses, stopRetrying, limit).ConfigureAwait(false);
             if (latest.Reply.Status != MembershipStatus.Retry || !limit.IsCancellationRequested)
                 result = latest;
         }
 
         return result;
 
-        bool IsOver() => limit.IsCancellationRequested || abandoned.IsCancellationRequested;
+        bool IsOver() => limit.IsCancellationRequested || stopRetrying.IsCancellationRequested;
     }
 
     /// <summary>

@@ -7,9 +7,9 @@ internal static class ClusterNames
     /// The error with which the leader refuses a joining node. Peers parse its first three words, so they must not
     /// change.
     /// </summary>
-    public static string Mismatch(MembershipTerms terms, string ofCluster, string ofNode) =>
-        $"cluster name differs: {terms.ClusterName} is {Quote(ofCluster)} in the cluster, "
-        + $"and {Quote(ofNode)} on the new node";
+    public static string Mismatch(SettingNames terms, string clusterName, string joinerName) =>
+        $"cluster name differs: {terms.ClusterName} is {Quote(clusterName)} in the cluster, "
+        + $"and {Quote(joinerName)} on the new node";
 
     public static string Quote(string name) => name.Length > 0 ? $"'{name}'" : "not set";
 }

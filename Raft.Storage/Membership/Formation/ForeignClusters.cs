@@ -6,9 +6,9 @@ namespace Raft.Storage.LowLevel;
 /// Other clusters that were recently seen at this cluster's addresses. That happens when a majority loses its disks and
 /// bootstraps an empty cluster beside the nodes that still have the data. Thread-safe.
 /// </summary>
-/// <param name="ticks">A monotonic clock, in milliseconds.</param>
+/// <param name="getMilliseconds">A monotonic clock, in milliseconds.</param>
 /// <param name="logger">Gets a warning for each new cluster.</param>
-internal sealed class ForeignClusters(Func<long> ticks, ILogger logger)
+internal sealed class ForeignClusters(Func<long> getMilliseconds, ILogger logger)
 {
     private const int RetentionMilliseconds = 30_000;
     private const int MaxCount = 16;
@@ -47,7 +47,7 @@ internal sealed class ForeignClusters(Func<long> ticks, ILogger logger)
             if (isNew && _found.Count == MaxCount)
                 return;
 
-            _found[clusterId] = (address, ticks());
+            _found[clusterId] = (address, getMilliseconds());
             if (!isNew)
                 return;
         }
@@ -61,7 +61,7 @@ internal sealed class ForeignClusters(Func<long> ticks, ILogger logger)
 
     private void Expire()
     {
-        long oldest = ticks() - RetentionMilliseconds;
+        long oldest = getMilliseconds() - RetentionMilliseconds;
         foreach (string id in _found.Keys.Where(id => _found[id].SeenAt < oldest).ToArray())
             _found.Remove(id);
     }

@@ -14,5 +14,5 @@ internal interface IBootstrapPolicy
 
     /// <summary>Why this node must not bootstrap now; null if it should bootstrap.</summary>
     /// <param name="replies">One for each address. None of them comes from a member of a cluster.</param>
-    string? Obstacle(IReadOnlyList<SeedReply> replies);
+    string? GetWaitReason(IReadOnlyList<SeedReply> replies);
 }

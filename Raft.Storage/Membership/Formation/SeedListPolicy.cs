@@ -17,9 +17,9 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
 
     public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation) => Task.FromResult(_seeds);
 
-    public string? Obstacle(IReadOnlyList<SeedReply> replies)
+    public string? GetWaitReason(IReadOnlyList<SeedReply> replies)
     {
-        MembershipTerms terms = context.Terms;
+        SettingNames terms = context.SettingNames;
         string own;
         try
         {
@@ -44,7 +44,7 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
                 + "node";
         }
 
-        string[] obstacles = [.. replies.Select(Obstacle).OfType<string>()];
+        string[] obstacles = [.. replies.Select(GetWaitReason).OfType<string>()];
         if (obstacles.Length > 0)
             return string.Join("; ", obstacles);
 
@@ -56,9 +56,9 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
             : null;
     }
 
-    private string? Obstacle(SeedReply reply) =>
+    private string? GetWaitReason(SeedReply reply) =>
         reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
             && !string.Equals(seeds, Seeds, StringComparison.OrdinalIgnoreCase)
             ? $"{reply.Address} has another list, {seeds}"
-            : reply.Obstacle(context.Terms);
+            : reply.GetWaitReason(context.SettingNames);
 }

@@ -16,7 +16,7 @@ namespace Raft.Storage.LowLevel;
 /// <param name="expectedNodes">The least number of nodes.</param>
 /// <param name="instance">This node's <see cref="ClusterMembership.Instance"/>, a random id of this process.</param>
 /// <param name="terms">The names of settings, for use in messages.</param>
-internal sealed class SeedNamePolicy(string address, int expectedNodes, string instance, MembershipTerms terms)
+internal sealed class SeedNamePolicy(string address, int expectedNodes, string instance, SettingNames terms)
     : IBootstrapPolicy
 {
     private readonly string _setting = string.Create(CultureInfo.InvariantCulture, $"{address}/{expectedNodes}");
@@ -27,14 +27,14 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
     public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation) =>
         HostNames.ResolveAsync(address, cancellation);
 
-    public string? Obstacle(IReadOnlyList<SeedReply> replies)
+    public string? GetWaitReason(IReadOnlyList<SeedReply> replies)
     {
         replies = WithoutUnusedFamily(replies);
         string[] nodes =
             [.. replies.Select(reply => reply.State?.Instance ?? reply.Address).Distinct()
                 .Order(StringComparer.Ordinal)];
         _view = string.Join(' ', nodes);
-        string[] obstacles = [.. replies.Select(Obstacle).OfType<string>()];
+        string[] obstacles = [.. replies.Select(GetWaitReason).OfType<string>()];
         return obstacles.Length > 0 ? string.Join("; ", obstacles)
             : nodes.Length < expectedNodes ? $"{nodes.Length} of {expectedNodes} nodes were found at {address}"
             : !nodes.Contains(instance) ? $"{address} does not lead to this node yet"
@@ -56,9 +56,9 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
             ? [.. replies.Where(reply => reply.State is not null)]
             : replies;
 
-    private string? Obstacle(SeedReply reply) =>
+    private string? GetWaitReason(SeedReply reply) =>
         reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
             && !seeds.StartsWith($"{_setting} ", StringComparison.OrdinalIgnoreCase)
             ? $"{reply.Address} has another {terms.Seeds}, {seeds}"
-            : reply.Obstacle(terms);
+            : reply.GetWaitReason(terms);
 }

@@ -50,7 +50,7 @@ internal sealed class AbsentMembers
 
     /// <summary>The members with the same role, except those that still wait for their promotion.</summary>
     private Member[] SameKindAs(Member member) =>
-        [.. _members.Members.Where(other => other.Role == member.Role && other.HasItsRole())];
+        [.. _members.Members.Where(other => other.Role == member.Role && other.HasIntendedRole())];
 
     /// <param name="Since">When the member became unreachable.</param>
     /// <param name="NewestId">The highest id in use at that time.</param>

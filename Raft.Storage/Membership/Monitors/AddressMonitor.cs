@@ -30,7 +30,7 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
             context.Logger.LogWarning(
                 "This node has moved from {Former} to {Present} and tells the other members. If they have moved too, "
                 + "they find each other through {Seeds}, or through host names in {Address}",
-                self.Address, moved.Address, context.Terms.Seeds, context.Terms.Address);
+                self.Address, moved.Address, context.SettingNames.Seeds, context.SettingNames.Address);
         }
     }
 

@@ -51,7 +51,7 @@ internal sealed class DeadMemberRemover(MembershipContext context)
             {
                 context.Logger.LogWarning(
                     "Node {NodeId} was removed from the cluster: it has been gone for longer than {Setting}, and "
-                    + "another node has replaced it", id, context.Terms.RemoveDeadAfter);
+                    + "another node has replaced it", id, context.SettingNames.RemoveDeadAfter);
             }
         }
     }

@@ -25,7 +25,7 @@ internal sealed class HealthLog(MembershipContext context)
         ReplicaFiles files = context.Replica.Files!;
         CheckSyncs(files.Log!.Statistics);
         CheckFreeSpace(files, status.Snapshot?.Size ?? 0);
-        CheckForgotten(status.Forgotten);
+        CheckLostEntries(status.Forgotten);
         TimeSpan silenceLimit = context.SilenceLimit;
         foreach (PeerStatus peer in status.Peers)
             CheckPeer(peer, silenceLimit);
@@ -67,7 +67,7 @@ internal sealed class HealthLog(MembershipContext context)
     /// <summary>
     /// Warns if this node's disk has lost acknowledged entries, even if the leader has sent them again since.
     /// </summary>
-    private void CheckForgotten(EntryId forgotten)
+    private void CheckLostEntries(EntryId forgotten)
     {
         if (forgotten != _forgotten)
         {
@@ -86,7 +86,7 @@ internal sealed class HealthLog(MembershipContext context)
         string problem = peer switch
         {
             { IsWiped: true } => "lost the disk that it voted with and does not count: "
-                + $"{context.Terms.Remove} {peer.Id}, then let it join under a new id",
+                + $"{context.SettingNames.Remove} {peer.Id}, then let it join under a new id",
             _ when peer.Silence >= silenceLimit => "does not answer",
             { HasForgotten: true } => "restarted with older data than it had acknowledged, and is catching up",
             { State: PeerState.Snapshot } => "is too far behind for the log and gets a snapshot",

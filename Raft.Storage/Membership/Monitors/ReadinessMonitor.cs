@@ -5,7 +5,7 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>Whether a node can serve requests. Load balancers and rolling updates wait for that.</summary>
 /// <param name="Role">The node's role; null outside a cluster.</param>
-/// <param name="Obstacle">
+/// <param name="NotReadyReason">
 /// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, electing, disconnected or
 /// behind.
 /// </param>
@@ -14,7 +14,7 @@ namespace Raft.Storage.LowLevel;
 /// waiting for a leader. A balancer keeps such a node through an election, but drops one that stays partitioned.
 /// </param>
 [Experimental(LowLevelApi.Id)]
-public readonly record struct NodeReadiness(RaftRole? Role, string? Obstacle, bool WasRecentlyReady);
+public readonly record struct NodeReadiness(RaftRole? Role, string? NotReadyReason, bool WasRecentlyReady);
 
 /// <summary>
 /// Decides a node's <see cref="NodeReadiness"/>. A node is ready if it is not waiting for a promotion, has loaded its
@@ -99,7 +99,7 @@ internal sealed class ReadinessMonitor
                 else if (_setbacksWhenCaughtUp != setbacks && await TryCatchUpAsync(stopping).ConfigureAwait(false))
                     Volatile.Write(ref _setbacksWhenCaughtUp, setbacks);
 
-                TimeSpan pause = Check().Obstacle is null ? IntervalWhenReady : Interval;
+                TimeSpan pause = Check().NotReadyReason is null ? IntervalWhenReady : Interval;
                 await Task.WhenAny(changed.Task, Platform.Delay(pause, stopping)).ConfigureAwait(false);
                 stopping.ThrowIfCancellationRequested();
             }
@@ -112,7 +112,7 @@ internal sealed class ReadinessMonitor
 
     private async Task<bool> TryCatchUpAsync(CancellationToken stopping)
     {
-        if (_context.Configuration.Find(_context.NodeId) is not { } self || !self.HasItsRole())
+        if (_context.Configuration.Find(_context.NodeId) is not { } self || !self.HasIntendedRole())
             return false;
 
         // A witness has no data to catch up on, and Raft gives it no read index.

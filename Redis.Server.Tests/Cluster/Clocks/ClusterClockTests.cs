@@ -20,7 +20,7 @@ internal sealed class ClusterClockTests
     [Test]
     public void ClusterTime_FollowsTheWallClock()
     {
-        _clock.Reached(900_000);
+        _clock.OnLeaderTick(900_000);
         Assert.That(_clock.Now, Is.EqualTo(1_000_000));
         Pass(10);
         Assert.That(_clock.Now, Is.EqualTo(1_000_010));
@@ -29,11 +29,11 @@ internal sealed class ClusterClockTests
     [Test]
     public void AfterALeaderWhoseClockWasAhead_TimeRunsAtHalfSpeed_UntilTheWallClockCatchesUp()
     {
-        _clock.Reached(1_003_000);
+        _clock.OnLeaderTick(1_003_000);
         Assert.That(_clock.Now, Is.EqualTo(1_003_000));
         Pass(1000);
         Assert.That(_clock.Now, Is.EqualTo(1_003_500));
-        _clock.Reached(1_003_500);
+        _clock.OnLeaderTick(1_003_500);
         Pass(5000);
         Assert.That(_clock.Now, Is.EqualTo(1_006_000));
         Pass(1000);
@@ -43,9 +43,9 @@ internal sealed class ClusterClockTests
     [Test]
     public void AWallClockSetBackAndCorrected_DoesNotMakeTimeJump()
     {
-        _clock.Reached(1_000_000);
+        _clock.OnLeaderTick(1_000_000);
         _calendar -= 3_600_000;
-        _clock.Reached(1_000_000);
+        _clock.OnLeaderTick(1_000_000);
         Pass(100);
         Assert.That(_clock.Now, Is.EqualTo(1_000_050));
         _calendar += 3_600_000;
@@ -55,10 +55,10 @@ internal sealed class ClusterClockTests
     [Test]
     public void AReelectedLeader_ResumesFromTheLastEntrysTime_NotFromItsOwnEarlierClock()
     {
-        _clock.Reached(1_010_000);
-        _clock.Follow();
+        _clock.OnLeaderTick(1_010_000);
+        _clock.OnFollowerTick();
         Pass(4000);
-        _clock.Reached(1_010_500);
+        _clock.OnLeaderTick(1_010_500);
         Assert.That(_clock.Now, Is.EqualTo(1_010_500));
         Pass(1000);
         Assert.That(_clock.Now, Is.EqualTo(1_011_000));

@@ -61,7 +61,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
         using TestClient client = await leader.ConnectAsync();
         using TestClient watcher = await leader.ConnectAsync();
         string id = (await client.AskAsync("CLIENT", "ID"))[1..];
-        const int Many = RequestWindow.First + 100;
+        const int Many = RequestWindow.InitialSize + 100;
         Array.ForEach(others, node => node.Process.Stop());
         try
         {
@@ -69,7 +69,7 @@ internal sealed class LeadershipTests() : SharedCluster(3, "--raft.follower-prox
             await Eventually.TrueAsync("the client to be held back", async () =>
             {
                 RaftInfo info = await leader.InfoAsync();
-                return !info.IsLeader || info.Number("raft_client_attached_entries") > RequestWindow.First;
+                return !info.IsLeader || info.Number("raft_client_attached_entries") > RequestWindow.InitialSize;
             });
             await client.SendAsync(TestClient.Encode(new Request("ECHO", "last")));
             await Eventually.TrueAsync("the last request to arrive", async () =>

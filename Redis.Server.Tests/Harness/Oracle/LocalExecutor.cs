@@ -172,8 +172,8 @@ internal sealed class LocalExecutor : IDisposable
         if (Caller is not { } caller)
             return payload;
 
-        AclUser user = new(caller.Name, new AclRules(_context.Table, newSeeAllChannels: false).Parse(caller.Rules));
-        return CallerPayload.Build(CallerCache.TextOf(user, Version), payload.Span);
+        AclUser user = new(caller.Name, new AclRules(_context.Table, allChannelsByDefault: false).Parse(caller.Rules));
+        return CallerPayload.Build(CallerCache.Serialize(user, Version), payload.Span);
     }
 
     private void Apply() =>

@@ -98,7 +98,7 @@ internal sealed class ServerProcess : IDisposable
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        start.Environment[LocalNode.StopWithParent] = "1";
+        start.Environment[LocalNode.StopWithParentVariable] = "1";
         foreach (string name in Unneeded)
             start.Environment[name] = "0";
         if (Published is not null && program is null)

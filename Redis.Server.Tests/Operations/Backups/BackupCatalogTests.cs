@@ -162,7 +162,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
         else
             BackupArchive.Write(archive, contents, files);
 
-        string name = BackupName.Of(time, Id(groups[0]));
+        string name = BackupName.Create(time, Id(groups[0]));
         name = isOld ? name[..name.LastIndexOf('-')] + BackupName.Extension : name;
         _store.Files[name] = archive.ToArray();
         return name;

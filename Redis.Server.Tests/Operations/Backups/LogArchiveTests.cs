@@ -17,7 +17,7 @@ internal sealed class LogArchiveTests
 
     private BackupDirectory Store => new(_directory);
 
-    private List<ArchiveName> Files => [.. ArchiveName.In(Store.List()).OrderBy(file => file.First)];
+    private List<ArchiveName> Files => [.. ArchiveName.ParseAll(Store.List()).OrderBy(file => file.First)];
 
     [SetUp]
     public void CreateDirectory() => _directory = Directory.CreateTempSubdirectory("redis-raft-archive").FullName;

@@ -96,10 +96,10 @@ internal sealed class MovingSlotsBackupTests
         await BeginMoveAsync();
         using SlotHold hold = NewHold();
         Assert.That(hold.TryBegin(), Is.Not.Null);
-        Assert.That(hold.HasHeld(), Is.True);
+        Assert.That(hold.VerifyNothingMoved(), Is.True);
 
         await Eventually.TrueAsync("the hold to end", async () => await MigrateAsync("key") == "+OK");
-        Assert.That(hold.HasHeld(), Is.False);
+        Assert.That(hold.VerifyNothingMoved(), Is.False);
     }
 
     [Test]
@@ -109,10 +109,10 @@ internal sealed class MovingSlotsBackupTests
         _groups[1].Process.Kill();
         using SlotHold hold = NewHold();
         Assert.That(hold.TryBegin(), Is.Null);
-        Assert.That(hold.Obstacle, Does.Contain("does not reply").And.Contain("reshard --back"));
+        Assert.That(hold.FailureReason, Does.Contain("does not reply").And.Contain("reshard --back"));
     }
 
-    private SlotHold NewHold() => new(NodeAccess.Plain, ClusterMap.Ask(NodeAccess.Plain, [[_groups[0].Address]]));
+    private SlotHold NewHold() => new(NodeAccess.Plain, ClusterMap.Discover(NodeAccess.Plain, [[_groups[0].Address]]));
 
     private Task BeginMoveAsync() =>
         _groups.AssignAsync($"100 12538 1 0, {Slot} {Slot} 3 7, 12540 16383 1 0", $"0 99 1 0, {Slot} {Slot} 2 7");

@@ -52,8 +52,8 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
     /// <summary>The reply of ACL DRYRUN.</summary>
     public string DryRun(string user, Command command, CommandArgs args) => Reason switch
     {
-        AclReason.Key => $"User {user} has no permissions to access the '{AclText.Of(args[Position])}' key",
-        AclReason.Channel => $"User {user} has no permissions to access the '{AclText.Of(args[Position])}' channel",
+        AclReason.Key => $"User {user} has no permissions to access the '{AclText.Decode(args[Position])}' key",
+        AclReason.Channel => $"User {user} has no permissions to access the '{AclText.Decode(args[Position])}' channel",
         _ => CommandDeniedText(user, command),
     };
 
@@ -69,5 +69,5 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
 
     /// <summary>The "object" field of the ACL LOG entry: the denied command, key or channel.</summary>
     public string Object(Command command, CommandArgs args) =>
-        Reason == AclReason.Command ? command.FullName : AclText.Of(args[Position]);
+        Reason == AclReason.Command ? command.FullName : AclText.Decode(args[Position]);
 }

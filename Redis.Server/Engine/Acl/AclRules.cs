@@ -7,12 +7,12 @@ namespace Redis.Server.Engine;
 /// https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
 /// </summary>
 /// <param name="table">The commands under their original names: rename-command does not affect the ACL.</param>
-/// <param name="newSeeAllChannels">Whether acl-pubsub-default is allchannels.</param>
+/// <param name="allChannelsByDefault">Whether acl-pubsub-default is allchannels.</param>
 /// <param name="groupVersion">
 /// The feature level that all members of the Raft group support. Pass it when the rules come from a log entry, so that
 /// all members accept the same rules.
 /// </param>
-internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int groupVersion = GroupVersion.Newest)
+internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, int groupVersion = GroupVersion.Newest)
 {
     public const string InvalidName = "ERR Usernames can't contain spaces or null characters";
     public const string CannotRemoveDefault = "ERR The 'default' user cannot be removed";
@@ -25,7 +25,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
     public AclRights NewUser()
     {
         AclRights rights = new();
-        rights.Selectors[0].AllChannels = newSeeAllChannels;
+        rights.Selectors[0].AllChannels = allChannelsByDefault;
         return rights;
     }
 
@@ -109,7 +109,7 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
 
     private static string Unquoted(string rule) =>
         rule[0] == '"' && InlineCommand.TrySplit(AclText.Bytes(rule), out List<byte[]> words)
-            ? AclText.Of(words[0]) : rule;
+            ? AclText.Decode(words[0]) : rule;
 
     /// <summary>Applies one rule.</summary>
     public AclRuleError Apply(AclRights rights, string rule)
@@ -184,14 +184,14 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
 
     private AclRuleError AddSelector(AclRights rights, string rule)
     {
-        AclSelector selector = new() { AllChannels = newSeeAllChannels };
+        AclSelector selector = new() { AllChannels = allChannelsByDefault };
         if (!InlineCommand.TrySplit(AclText.Bytes(rule[1..^1]), out List<byte[]> words))
             words = []; // as in Redis, a line with an unbalanced quote counts as empty
 
         SelectorRules rules = new(table, groupVersion);
         foreach (byte[] word in words)
         {
-            AclRuleError error = rules.Apply(selector, AclText.Of(word));
+            AclRuleError error = rules.Apply(selector, AclText.Decode(word));
             if (error != AclRuleError.None)
                 return error;
         }
@@ -206,6 +206,6 @@ internal sealed class AclRules(CommandTable table, bool newSeeAllChannels, int g
         rights.SkipsPayloadCheck = false;
         rights.Passwords.Clear();
         rights.Selectors.Clear();
-        rights.Selectors.Add(new AclSelector { AllChannels = newSeeAllChannels });
+        rights.Selectors.Add(new AclSelector { AllChannels = allChannelsByDefault });
     }
 }

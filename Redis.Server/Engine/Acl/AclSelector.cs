@@ -88,11 +88,11 @@ internal sealed class AclSelector
     /// <summary>Publishing and subscribing need permission for the channel; unsubscribing is always allowed.</summary>
     private AclDenial CheckChannels(Command command, CommandArgs args)
     {
-        int last = command.Has(CommandTraits.NamesChannels) ? args.Count - 1
-            : command.Has(CommandTraits.NamesChannel) ? 1 : 0;
+        int last = command.Has(CommandTraits.TakesChannels) ? args.Count - 1
+            : command.Has(CommandTraits.TakesChannel) ? 1 : 0;
         for (int i = 1; i <= last; i++)
         {
-            if (!AllowsChannel(args[i], isPattern: command.Has(CommandTraits.NamesPatterns)))
+            if (!AllowsChannel(args[i], isPattern: command.Has(CommandTraits.TakesChannelPatterns)))
                 return new AclDenial(AclReason.Channel, i);
         }
 

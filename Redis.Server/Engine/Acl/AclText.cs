@@ -8,22 +8,22 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal static class AclText
 {
-    public static string Of(ReadOnlySpan<byte> bytes) => Encoding.Latin1.GetString(bytes);
+    public static string Decode(ReadOnlySpan<byte> bytes) => Encoding.Latin1.GetString(bytes);
 
     public static byte[] Bytes(string text) => Encoding.Latin1.GetBytes(text);
 
     /// <summary>The arguments from <paramref name="first"/> on.</summary>
-    public static string[] Of(CommandArgs args, int first)
+    public static string[] Decode(CommandArgs args, int first)
     {
         string[] words = new string[args.Count - first];
         for (int i = 0; i < words.Length; i++)
-            words[i] = Of(args[first + i]);
+            words[i] = Decode(args[first + i]);
 
         return words;
     }
 
     /// <summary>Converts the value of a configuration option to the Latin-1 representation.</summary>
-    public static string OfOption(string value) => Of(ByteText.Encode(value));
+    public static string FromOption(string value) => Decode(ByteText.Encode(value));
 
     /// <summary>Serializes rights for <see cref="AclRules.Parse"/>. Spaces inside a rule are escaped.</summary>
     public static string Rules(AclRights rights) => Joined(List(rights, isStored: true));
@@ -40,7 +40,7 @@ internal static class AclText
     /// text.
     /// </summary>
     public static string Permissions(AclRights rights, CommandTable table) =>
-        Joined(Permitted(rights, commands => CommandRules.Of(commands, table), isStored: false));
+        Joined(Permitted(rights, commands => CommandRules.Canonicalize(commands, table), isStored: false));
 
     /// <summary>Formats a user as a line of an aclfile or configuration file.</summary>
     public static string Line(string name, AclRights rights) =>
@@ -63,7 +63,7 @@ internal static class AclText
         selector.AllKeys ? "~*" : string.Join(' ', selector.Keys.Select(pattern => pattern.Rule));
 
     public static string Channels(AclSelector selector) =>
-        selector.AllChannels ? "&*" : string.Join(' ', selector.Channels.Select(pattern => "&" + Of(pattern)));
+        selector.AllChannels ? "&*" : string.Join(' ', selector.Channels.Select(pattern => "&" + Decode(pattern)));
 
     private static IEnumerable<string> List(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
         bool isStored) =>
@@ -85,7 +85,7 @@ internal static class AclText
     [
         .. selector.AllKeys ? ["~*"] : selector.Keys.Select(pattern => isStored ? pattern.StoredRule : pattern.Rule),
         .. selector.AllChannels ? ["&*"]
-            : selector.Channels.Select(pattern => "&" + Of(pattern)).Prepend("resetchannels"),
+            : selector.Channels.Select(pattern => "&" + Decode(pattern)).Prepend("resetchannels"),
         .. describe(selector.Commands),
     ];
 

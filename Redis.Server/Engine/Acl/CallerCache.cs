@@ -15,13 +15,13 @@ internal sealed record Caller(string? Name, AclRights Rights, CommandContext Con
     public bool CanReadAnyKey(Command command, CommandArgs args) =>
         Rights.AllowsReadingAnyKey(command, args, Context.Version);
 
-    public string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? witness)
+    public string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? observer)
     {
         AclDenial denial = Rights.Check(command, args, Context.Version);
         if (!denial.IsDenied)
             return null;
 
-        (witness as IDenialObserver)?.OnDenied(denial.Reason, AclContext.Lua, denial.Object(command, args));
+        (observer as IDenialObserver)?.OnDenied(denial.Reason, AclContext.Lua, denial.Object(command, args));
         return Name is not null ? denial.ReplyInScript(Name, command) : denial.LegacyReplyInScript();
     }
 }
@@ -36,7 +36,7 @@ internal sealed class CallerCache(CommandContext context)
     private const int MaxCached = 1000;
     private const string NamePrefix = "user ";
 
-    private readonly AclRules _rules = new(context.Table, newSeeAllChannels: false);
+    private readonly AclRules _rules = new(context.Table, allChannelsByDefault: false);
     private readonly Dictionary<string, Caller> _known = new(StringComparer.Ordinal);
     private byte[] _lastText = [];
     private Caller? _last;
@@ -45,7 +45,7 @@ internal sealed class CallerCache(CommandContext context)
     /// Serializes a caller for a log entry: "user NAME RULES", or only the rules while the Raft group has members of
     /// release 0.1.0.
     /// </summary>
-    public static byte[] TextOf(AclUser user, int groupVersion)
+    public static byte[] Serialize(AclUser user, int groupVersion)
     {
         byte[] rules = user.Rights.RulesBytes();
         return groupVersion >= GroupVersion.CallerNames
@@ -56,7 +56,7 @@ internal sealed class CallerCache(CommandContext context)
     {
         if (_last is null || !text.SequenceEqual(_lastText))
         {
-            string key = AclText.Of(text);
+            string key = AclText.Decode(text);
             if (!_known.TryGetValue(key, out Caller? caller))
             {
                 caller = Read(key);

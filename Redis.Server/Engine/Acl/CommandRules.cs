@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal static class CommandRules
 {
-    public static IReadOnlyList<string> Of(CommandSet commands, CommandTable table)
+    public static IReadOnlyList<string> Canonicalize(CommandSet commands, CommandTable table)
     {
         bool adds = !commands.IncludesFuture;
         List<string> rules = [adds ? "-@all" : "+@all"];
@@ -24,7 +24,7 @@ internal static class CommandRules
             rules.Add($"{(adds ? '+' : '-')}@{NameOf(best)}");
         }
 
-        AddSingle(commands, described, table.Commands, rules);
+        AddCommandRules(commands, described, table.Commands, rules);
         return rules;
     }
 
@@ -35,7 +35,7 @@ internal static class CommandRules
     /// Picks the category that covers the fewest unwanted commands. Ties go to the one that covers the most wanted
     /// commands.
     /// </summary>
-    private static AclCategories? BestCategory(CommandSet left, CommandTable table, bool adds,
+    private static AclCategories? BestCategory(CommandSet remaining, CommandTable table, bool adds,
         HashSet<AclCategories> used)
     {
         AclCategories? best = null;
@@ -46,7 +46,7 @@ internal static class CommandRules
             if (used.Contains(category))
                 continue;
 
-            (int on, int off) = Count(left, table.Commands, category);
+            (int on, int off) = Count(remaining, table.Commands, category);
             (int wanted, int unwanted) = adds ? (on, off) : (off, on);
             if (wanted > unwanted
                 && (unwanted < bestUnwanted || (unwanted == bestUnwanted && wanted > bestWanted)))
@@ -58,11 +58,11 @@ internal static class CommandRules
         return best;
     }
 
-    private static (int On, int Off) Count(CommandSet commands, IEnumerable<Command> of, AclCategories category)
+    private static (int On, int Off) Count(CommandSet commands, IEnumerable<Command> candidates, AclCategories category)
     {
         int on = 0;
         int off = 0;
-        foreach (Command command in of)
+        foreach (Command command in candidates)
         {
             if ((command.Categories & category) != 0)
                 (on, off) = commands.Has(command) ? (on + 1, off) : (on, off + 1);
@@ -74,10 +74,10 @@ internal static class CommandRules
         return (on, off);
     }
 
-    private static void AddSingle(CommandSet commands, CommandSet described, IEnumerable<Command> of,
+    private static void AddCommandRules(CommandSet commands, CommandSet described, IEnumerable<Command> candidates,
         List<string> rules)
     {
-        foreach (Command command in of)
+        foreach (Command command in candidates)
         {
             bool isAllowed = commands.Has(command);
             if (isAllowed != described.Has(command))
@@ -86,7 +86,7 @@ internal static class CommandRules
                 described.Change(command, isAllowed);
             }
 
-            AddSingle(commands, described, command.Subcommands, rules);
+            AddCommandRules(commands, described, command.Subcommands, rules);
             if (!isAllowed)
                 rules.AddRange(commands.FirstArguments(command).Select(argument => $"+{command.FullName}|{argument}"));
         }

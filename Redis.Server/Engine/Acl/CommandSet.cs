@@ -95,7 +95,7 @@ internal sealed class CommandSet
     /// <summary>The allowed first arguments of a command that is otherwise denied.</summary>
     public IEnumerable<string> FirstArguments(Command command) =>
         _firstArguments.TryGetValue(command, out List<byte[]>? allowed)
-            ? allowed.Select(argument => AclText.Of(argument)) : [];
+            ? allowed.Select(argument => AclText.Decode(argument)) : [];
 
     public CommandSet Copy() => new()
     {

@@ -27,5 +27,5 @@ internal sealed record KeyPattern(byte[] Glob, KeyPermissions Permissions)
         KeyPermissions.Read => "%R~",
         KeyPermissions.Write => "%W~",
         _ => "~",
-    } + AclText.Of(Glob);
+    } + AclText.Decode(Glob);
 }

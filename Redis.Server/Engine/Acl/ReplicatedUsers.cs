@@ -18,8 +18,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     private const string LockedAtField = "raft-users-locked-at";
 
     // Immutable, because network threads read it while the apply thread replaces it.
-    private volatile ImmutableSortedDictionary<string, SharedUser> _users =
-        ImmutableSortedDictionary.Create<string, SharedUser>(StringComparer.Ordinal);
+    private volatile ImmutableSortedDictionary<string, ReplicatedUser> _users =
+        ImmutableSortedDictionary.Create<string, ReplicatedUser>(StringComparer.Ordinal);
 
     private long _revision;
 
@@ -69,7 +69,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// </summary>
     public bool TryFind(string name, out AclRights? rights)
     {
-        bool found = _users.TryGetValue(name, out SharedUser? user);
+        bool found = _users.TryGetValue(name, out ReplicatedUser? user);
         rights = user?.Rights;
         return found;
     }
@@ -84,7 +84,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         if (rules is null)
             Delete(name, isLocal: true);
         else
-            Set(name, new AclRules(table, newSeeAllChannels: false).Parse(rules), wasLocal: true);
+            Set(name, new AclRules(table, allChannelsByDefault: false).Parse(rules), wasLocal: true);
     }
 
     /// <summary>
@@ -103,8 +103,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <param name="wasLocal">Whether the user derives from a locally configured user, which it now hides.</param>
     public void Set(string name, AclRights rights, bool wasLocal)
     {
-        bool hidesLocal = wasLocal || (_users.TryGetValue(name, out SharedUser? known) && known.HidesLocal);
-        _users = _users.SetItem(name, new SharedUser(rights, hidesLocal));
+        bool hidesLocal = wasLocal || (_users.TryGetValue(name, out ReplicatedUser? known) && known.HidesLocal);
+        _users = _users.SetItem(name, new ReplicatedUser(rights, hidesLocal));
 
         changed(name);
         CountChange();
@@ -115,11 +115,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <param name="isLocal">Whether nodes configure a local user of this name, so that a tombstone is needed.</param>
     public bool Delete(string name, bool isLocal)
     {
-        bool known = _users.TryGetValue(name, out SharedUser? user);
+        bool known = _users.TryGetValue(name, out ReplicatedUser? user);
         if (known ? user!.Rights is null : !isLocal)
             return false;
 
-        _users = isLocal || user!.HidesLocal ? _users.SetItem(name, new SharedUser(null, true)) : _users.Remove(name);
+        _users = isLocal || user!.HidesLocal ? _users.SetItem(name, new ReplicatedUser(null, true)) : _users.Remove(name);
 
         changed(name);
         CountChange();
@@ -147,7 +147,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public void SaveForDigest(RdbExtras extras)
     {
         StringBuilder text = new();
-        foreach ((string name, SharedUser user) in _users)
+        foreach ((string name, ReplicatedUser user) in _users)
         {
             char mark = user.Rights is null ? '-' : user.HidesLocal ? '=' : '+';
             text.Append(name).Append(' ').Append(mark).Append(' ');
@@ -183,14 +183,14 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     private void Replace(RdbExtras extras)
     {
-        AclRules rules = new(table, newSeeAllChannels: false);
+        AclRules rules = new(table, allChannelsByDefault: false);
         HashSet<string> names = [.. _users.Keys];
-        ImmutableSortedDictionary<string, SharedUser>.Builder users = _users.Clear().ToBuilder();
-        foreach (string line in AclText.Of(extras.Find(Field) ?? [])
+        ImmutableSortedDictionary<string, ReplicatedUser>.Builder users = _users.Clear().ToBuilder();
+        foreach (string line in AclText.Decode(extras.Find(Field) ?? [])
             .Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
             string[] parts = line.Split(' ', 3);
-            users[parts[0]] = new SharedUser(parts[1] == "-" ? null : rules.Parse(parts[2]), parts[1] != "+");
+            users[parts[0]] = new ReplicatedUser(parts[1] == "-" ? null : rules.Parse(parts[2]), parts[1] != "+");
             names.Add(parts[0]);
         }
 
@@ -201,5 +201,5 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     /// <param name="Rights">Null for a tombstone.</param>
     /// <param name="HidesLocal">Whether nodes may configure a local user of the same name.</param>
-    private sealed record SharedUser(AclRights? Rights, bool HidesLocal);
+    private sealed record ReplicatedUser(AclRights? Rights, bool HidesLocal);
 }

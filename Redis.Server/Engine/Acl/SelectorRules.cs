@@ -60,7 +60,7 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
         AclRuleError error = rule switch
         {
             [_, '@', ..] => ChangeCategory(selector, rule),
-            ['+', ..] when rule.Contains('|') => AllowPart(selector, rule[1..]),
+            ['+', ..] when rule.Contains('|') => AllowSubcommandOrArgument(selector, rule[1..]),
             _ => ChangeCommand(selector, rule),
         };
         if (error == AclRuleError.UnknownCommand && groupVersion >= GroupVersion.Redis88Details
@@ -164,7 +164,7 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
     /// <summary>
     /// Allows a subcommand (+config|get), or a first argument of a command without subcommands (+select|0).
     /// </summary>
-    private AclRuleError AllowPart(AclSelector selector, string name)
+    private AclRuleError AllowSubcommandOrArgument(AclSelector selector, string name)
     {
         int bar = name.LastIndexOf('|');
         string part = name[(bar + 1)..];

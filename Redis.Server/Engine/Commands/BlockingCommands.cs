@@ -76,7 +76,7 @@ internal sealed class BlockingCommands
     /// Blocks the current command. Returns false inside MULTI and scripts, where the caller must reply as on a timeout.
     /// </summary>
     public bool TryWait(
-        CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, bool movesOn = false,
+        CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, bool writesSecondKey = false,
         byte[]? frame = null)
     {
         if (_context.IsInTransaction || Replies == null)
@@ -89,8 +89,8 @@ internal sealed class BlockingCommands
             keys[i] = args[firstKey + i].ToArray();
         _clients.Add(
             new BlockedClient(_context.Entry, ResumedDeadline != 0 ? ResumedDeadline : deadline, type, keys,
-                frame ?? FrameRewriting.Of(args), _context.Keyspace.Number)
-            { WritesSecondKey = movesOn, IncarnationId = SessionId });
+                frame ?? FrameRewriting.ToFrame(args), _context.Keyspace.Number)
+            { WritesSecondKey = writesSecondKey, IncarnationId = SessionId });
         return true;
     }
 
@@ -166,12 +166,12 @@ internal sealed class BlockingCommands
             client.PendingError = error.ToArray();
     }
 
-    /// <summary>Fails each waiter for which <paramref name="reason"/> returns an error.</summary>
-    public void FailWhere(Func<BlockedClient, string?> reason)
+    /// <summary>Fails each waiter for which <paramref name="getError"/> returns an error.</summary>
+    public void FailWhere(Func<BlockedClient, string?> getError)
     {
-        foreach (BlockedClient client in _clients.InOrderOfArrival.ToArray())
+        foreach (BlockedClient client in _clients.InArrivalOrder.ToArray())
         {
-            if (reason(client) is { } error)
+            if (getError(client) is { } error)
                 End(client, reply => reply.Error(error));
         }
     }
@@ -197,7 +197,7 @@ internal sealed class BlockingCommands
         if (_context.Version < GroupVersion.SuspendedWaits || _clients.Count == 0)
             return;
 
-        foreach (BlockedClient client in _clients.InOrderOfArrival)
+        foreach (BlockedClient client in _clients.InArrivalOrder)
             client.IsSuspended = true;
 
         Replies!.OnSuspended();
@@ -209,10 +209,10 @@ internal sealed class BlockingCommands
     /// </summary>
     /// <param name="node">The node id.</param>
     /// <param name="currentSession">The node's current session id; 0 if the node is gone.</param>
-    /// <param name="refusal">Returns an error if a waiter's keys cannot be changed now; null to skip the check.</param>
-    public void EndSessions(int node, long currentSession, Func<BlockedClient, string?>? refusal = null)
+    /// <param name="getError">Returns an error if a waiter's keys cannot be changed now; null to skip the check.</param>
+    public void EndSessions(int node, long currentSession, Func<BlockedClient, string?>? getError = null)
     {
-        foreach (BlockedClient client in _clients.InOrderOfArrival
+        foreach (BlockedClient client in _clients.InArrivalOrder
             .Where(client => client.IncarnationId != currentSession && client.Node == node).ToArray())
         {
             _clients.Remove(client);
@@ -222,15 +222,15 @@ internal sealed class BlockingCommands
         bool IsConfirmed(BlockedClient client) => client.IsSuspended && client.IncarnationId == currentSession;
 
         // A key that became ready during the suspension may since have been locked for slot migration.
-        if (refusal is not null)
-            FailWhere(client => IsConfirmed(client) ? refusal(client) : null);
+        if (getError is not null)
+            FailWhere(client => IsConfirmed(client) ? getError(client) : null);
 
-        _clients.Reactivate(_clients.InOrderOfArrival.Where(IsConfirmed));
+        _clients.Reactivate(_clients.InArrivalOrder.Where(IsConfirmed));
     }
 
     private void Unblock(Func<BlockedClient, bool> which)
     {
-        foreach (BlockedClient client in _clients.InOrderOfArrival.Where(which).ToArray())
+        foreach (BlockedClient client in _clients.InArrivalOrder.Where(which).ToArray())
         {
             End(client, static reply => reply.Error(
                 "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"u8));

@@ -18,16 +18,16 @@ internal delegate KeyFlags KeyUse(CommandArgs args);
 internal delegate IEnumerable<byte[]> EntryArguments(CommandArgs args);
 
 /// <summary>Maps an internal log command back to the client's command, for statistics and the slow log.</summary>
-/// <param name="Of">The command that the client called.</param>
+/// <param name="ClientCommand">The command that the client called.</param>
 /// <param name="Arguments">Reconstructs the client's arguments.</param>
-internal sealed record EntryForm(Command Of, EntryArguments Arguments);
+internal sealed record EntryForm(Command ClientCommand, EntryArguments Arguments);
 
 /// <summary>The definition of a command: one row of the command table.</summary>
 internal class Command
 {
-    private static int _last;
+    private static int _lastOrdinal;
 
-    private readonly AclCategories _named;
+    private readonly AclCategories _declaredCategories;
 
     /// <summary>Defines a command.</summary>
     /// <param name="name">The lower-case name; for a subcommand, only the second word.</param>
@@ -44,10 +44,10 @@ internal class Command
         FullName = name;
         Arity = arity;
         Flags = flags;
-        _named = categories;
+        _declaredCategories = categories;
         Handler = handler;
         Keys = keys;
-        OnlyKeyAt = keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
+        SingleKeyPosition = keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
     }
 
     /// <summary>A container of subcommands (OBJECT, CONFIG, …).</summary>
@@ -62,10 +62,10 @@ internal class Command
     public string Name { get; }
 
     /// <summary>The first word of a request, ignoring rename-command: the command's name, or its container's.</summary>
-    public byte[] OwnName => field ??= System.Text.Encoding.ASCII.GetBytes(Container?.Name ?? Name);
+    public byte[] TopLevelName => field ??= System.Text.Encoding.ASCII.GetBytes(Container?.Name ?? Name);
 
-    /// <summary>The hash of <see cref="OwnName"/>, used in request fingerprints.</summary>
-    public ulong NameHash => field == 0 ? field = SipHash.Hash(OwnName) : field;
+    /// <summary>The hash of <see cref="TopLevelName"/>, used in request fingerprints.</summary>
+    public ulong NameHash => field == 0 ? field = SipHash.Hash(TopLevelName) : field;
 
     /// <summary>The name including the container, such as "get" or "object|encoding".</summary>
     public string FullName { get; private set; }
@@ -79,7 +79,7 @@ internal class Command
     /// <summary>
     /// A small unique number, assigned in order of creation, that indexes statistics and ACL bit sets.
     /// </summary>
-    public int Ordinal { get; } = Interlocked.Increment(ref _last);
+    public int Ordinal { get; } = Interlocked.Increment(ref _lastOrdinal);
 
     /// <summary>The argument count including the name; a negative value is a minimum.</summary>
     public int Arity { get; }
@@ -116,13 +116,13 @@ internal class Command
     public IReadOnlyList<KeySpec> Keys { get; }
 
     /// <summary>Finds the keys that <see cref="Keys"/> cannot describe. Runs after the specifications.</summary>
-    public KeySearch? CompletesKeys { get; init; }
+    public KeySearch? ExtraKeyFinder { get; init; }
 
     /// <summary>
     /// Finds the keys by parsing the options as the handler does, instead of using <see cref="Keys"/>. The keyword
     /// search of a key specification can be misled by a repeated option, or by a value that looks like an option.
     /// </summary>
-    public KeySearch? ParsesKeys { get; init; }
+    public KeySearch? KeyParser { get; init; }
 
     /// <summary>Computes the key flags of a call, if they depend on its options.</summary>
     public KeyUse? KeyFlagsOf { get; init; }
@@ -131,7 +131,7 @@ internal class Command
     public CallPredicate? ReachesOtherDatabaseIf { get; init; }
 
     /// <summary>The position of the key if the command has exactly one; otherwise 0.</summary>
-    public int OnlyKeyAt { get; }
+    public int SingleKeyPosition { get; }
 
     /// <summary>The commands of a container; empty otherwise.</summary>
     public IReadOnlyList<Command> Subcommands
@@ -156,10 +156,10 @@ internal class Command
     {
         get
         {
-            AclCategories all = _named;
+            AclCategories all = _declaredCategories;
             all |= Has(CommandFlags.Write) ? AclCategories.Write : 0;
             // As in Redis, what a script reads is not counted as a read of the script command.
-            all |= Has(CommandFlags.ReadOnly) && (_named & AclCategories.Scripting) == 0 ? AclCategories.Read : 0;
+            all |= Has(CommandFlags.ReadOnly) && (_declaredCategories & AclCategories.Scripting) == 0 ? AclCategories.Read : 0;
             all |= Has(CommandFlags.Admin) ? AclCategories.Admin | AclCategories.Dangerous : 0;
             all |= Has(CommandFlags.PubSub) ? AclCategories.PubSub : 0;
             all |= Has(CommandFlags.Blocking) ? AclCategories.Blocking : 0;

@@ -97,7 +97,7 @@ internal sealed class CommandContext
     public ISlotRules? Slots { get; set; }
 
     /// <summary>Observes changes of users and scripts, which all shard groups share; null without sharding.</summary>
-    public ICommonItems? Common { get; set; }
+    public ISharedItemObserver? SharedItemObserver { get; set; }
 
     /// <summary>Whether the client sent ASKING before the request.</summary>
     public bool IsAsking { get; set; }
@@ -128,7 +128,7 @@ internal sealed class CommandContext
     /// <summary>
     /// Keys whose expiry time is at most this count as expired (<see cref="Databases.ExpiryCutoff"/>).
     /// </summary>
-    public long Horizon => Databases.ExpiryCutoff;
+    public long ExpiryCutoff => Databases.ExpiryCutoff;
 
     /// <summary>
     /// For an entry, <see cref="Now"/>. For a read, the leader's clock, which advances even while the log is idle.
@@ -226,10 +226,10 @@ internal sealed class CommandContext
     /// </summary>
     public DeterministicRandom RandomForReply => RepliesToScript && !Once.MayTruncate(Reply) ? Random : Random.Copy();
 
-    public void Select(int number)
+    public void Select(int database)
     {
-        if (Keyspace.Number != number)
-            Keyspace = Databases[number];
+        if (Keyspace.Number != database)
+            Keyspace = Databases[database];
     }
 
     /// <summary>Whether clients and scripts may not run a command now, because the data are read-only.</summary>
@@ -252,13 +252,13 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// Ends an entry: serves the blocked commands whose keys are ready, and deletes at most <paramref name="expiries"/>
+    /// Ends an entry: serves the blocked commands whose keys are ready, and deletes at most <paramref name="maxExpiries"/>
     /// expired keys.
     /// </summary>
-    public void EndEntry(int expiries)
+    public void EndEntry(int maxExpiries)
     {
         Waiting.EndEntry();
-        Databases.RemoveExpired(expiries);
+        Databases.RemoveExpired(maxExpiries);
         Databases.StoredReplies.ExpireDue(Now);
         Waiting.EndEntry(); // the group that a consumer waits in may have expired
         ReplicatedWatches.EndEntry();
@@ -297,7 +297,7 @@ internal sealed class CommandContext
     {
         RedisValue found = Keyspace.Find(key);
         value = found.Object as T;
-        return value != null || IsAbsent(found);
+        return value != null || IsAbsentElseWrongType(found);
     }
 
     /// <summary>As <see cref="TryRead{T}"/>, for changing the value in place.</summary>
@@ -306,7 +306,7 @@ internal sealed class CommandContext
     {
         RedisValue found = Keyspace.FindForWrite(key);
         value = found.Object as T;
-        return value != null || IsAbsent(found);
+        return value != null || IsAbsentElseWrongType(found);
     }
 
     /// <summary>
@@ -316,7 +316,7 @@ internal sealed class CommandContext
     public bool TryReadString(ReadOnlySpan<byte> key, out RedisValue value)
     {
         value = Keyspace.Find(key);
-        return value.IsString || IsAbsent(value);
+        return value.IsString || IsAbsentElseWrongType(value);
     }
 
     /// <summary>
@@ -326,7 +326,7 @@ internal sealed class CommandContext
     public bool TryWriteString(ReadOnlySpan<byte> key, out RedisValue value, out int entry)
     {
         value = Keyspace.FindForWrite(key, out entry);
-        return value.IsString || IsAbsent(value);
+        return value.IsString || IsAbsentElseWrongType(value);
     }
 
     /// <summary>Parses an integer argument. Returns false after replying with an error.</summary>
@@ -363,7 +363,7 @@ internal sealed class CommandContext
     /// <summary>
     /// For a value that lacks the expected type: returns true if the key is absent, and otherwise replies WRONGTYPE.
     /// </summary>
-    private bool IsAbsent(in RedisValue found)
+    private bool IsAbsentElseWrongType(in RedisValue found)
     {
         if (found.IsNone)
             return true;

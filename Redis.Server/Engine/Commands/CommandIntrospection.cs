@@ -69,7 +69,7 @@ internal static class CommandIntrospection
         int count = 0;
         foreach (Command command in table.Commands.SelectMany(command => command.Subcommands.Prepend(command)))
         {
-            if (isFiltered && !Passes(command, args))
+            if (isFiltered && !MatchesFilter(command, args))
                 continue;
             reply.BulkString(command.FullName);
             count++;
@@ -100,7 +100,7 @@ internal static class CommandIntrospection
             ? table.FindSubcommand(container, name[(bar + 1)..]) : null;
     }
 
-    private static bool Passes(Command command, CommandArgs args)
+    private static bool MatchesFilter(Command command, CommandArgs args)
     {
         if (args.Is(3, "pattern"u8))
             return Glob.Matches(args[4], Encoding.ASCII.GetBytes(command.FullName), ignoreCase: true);
@@ -142,14 +142,14 @@ internal static class CommandIntrospection
         }
     }
 
-    private static void WriteKeys(CommandArgs called, List<KeyPosition> keys, bool withFlags, RespWriter reply)
+    private static void WriteKeys(CommandArgs args, List<KeyPosition> keys, bool withFlags, RespWriter reply)
     {
         reply.ArrayHeader(keys.Count);
         foreach (KeyPosition key in keys)
         {
             if (withFlags)
                 reply.ArrayHeader(2);
-            reply.BulkString(called[key.Position]);
+            reply.BulkString(args[key.Position]);
             if (withFlags)
                 CommandInfo.WriteKeyFlags(key.Flags, reply);
         }

@@ -31,19 +31,19 @@ internal enum CommandTraits
     EmptiesAll = 1 << 6,
 
     /// <summary>The command changes part of a string and preserves its TTL.</summary>
-    ChangesPart = 1 << 7,
+    ModifiesStringInPlace = 1 << 7,
 
     /// <summary>The command is used in the Redis replication stream to change only a key's TTL.</summary>
     ReplicatesExpiry = 1 << 8,
 
     /// <summary>The first argument is a channel, which the ACL must allow.</summary>
-    NamesChannel = 1 << 9,
+    TakesChannel = 1 << 9,
 
     /// <summary>All arguments are channels, which the ACL must allow.</summary>
-    NamesChannels = 1 << 10,
+    TakesChannels = 1 << 10,
 
     /// <summary>The channel arguments are patterns.</summary>
-    NamesPatterns = 1 << 11,
+    TakesChannelPatterns = 1 << 11,
 
     /// <summary>
     /// Followers accept the command regardless of raft.follower-proxy, because client libraries publish on the node
@@ -52,10 +52,10 @@ internal enum CommandTraits
     AcceptedByFollowers = 1 << 12,
 
     /// <summary>The first argument is the source of a script that may write.</summary>
-    NamesScript = 1 << 13,
+    TakesScriptSource = 1 << 13,
 
     /// <summary>The first argument is the SHA-1 of a script that may write.</summary>
-    NamesScriptDigest = 1 << 14,
+    TakesScriptDigest = 1 << 14,
 
     /// <summary>
     /// The reply differs from node to node, so a script must not see the local reply: it could store the reply, and the

@@ -23,7 +23,7 @@ internal static class DeterministicFault
     /// <summary>
     /// Whether the exception and all its inner exceptions depend only on the entry and the replicated state.
     /// </summary>
-    public static bool Is(Exception exception)
+    public static bool IsDeterministic(Exception exception)
     {
         for (Exception? cause = exception; cause is not null; cause = cause.InnerException)
         {

@@ -9,9 +9,9 @@ internal static class ExecConditions
     /// <summary>Adds the keys of the conditions. Returns false if the arguments are malformed.</summary>
     public static bool TryFindKeys(CommandArgs args, List<KeyPosition> keys)
     {
-        for (int i = 1; i < args.Count; i += 1 + OperandsOf(args, i))
+        for (int i = 1; i < args.Count; i += 1 + OperandCount(args, i))
         {
-            int operands = OperandsOf(args, i);
+            int operands = OperandCount(args, i);
             if (operands == 0 || i + operands >= args.Count)
                 return false;
             keys.Add(new KeyPosition(i + 1, KeyFlags.ReadOnly | KeyFlags.Access));
@@ -26,11 +26,11 @@ internal static class ExecConditions
     /// </summary>
     public static bool AreMet(CommandContext context, CommandArgs args)
     {
-        for (int i = 1; i < args.Count; i += 1 + OperandsOf(args, i))
+        for (int i = 1; i < args.Count; i += 1 + OperandCount(args, i))
         {
             RedisValue value = context.Keyspace.Find(args[i + 1]);
             bool isMet = args.Is(i, "xx"u8) ? !value.IsNone : value.IsNone;
-            if (OperandsOf(args, i) == 2)
+            if (OperandCount(args, i) == 2)
             {
                 ValueCondition.TryParse(args[i], args[i + 2], out ValueCondition condition);
                 if (!condition.TryCompare(context, value, out isMet))
@@ -47,7 +47,7 @@ internal static class ExecConditions
         return true;
     }
 
-    private static int OperandsOf(CommandArgs args, int index) =>
+    private static int OperandCount(CommandArgs args, int index) =>
         args.Is(index, "ifeq"u8) || args.Is(index, "ifne"u8) ? 2
         : args.Is(index, "nx"u8) || args.Is(index, "xx"u8) ? 1 : 0;
 }

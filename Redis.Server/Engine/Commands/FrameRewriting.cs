@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 internal static class FrameRewriting
 {
     /// <summary>Copies a request into a standalone frame, even if it is nested in another request.</summary>
-    public static byte[] Of(CommandArgs args) => args.IsWhole ? args.Frame.ToArray() : Build([], args, 0);
+    public static byte[] ToFrame(CommandArgs args) => args.CoversFrame ? args.Frame.ToArray() : Build([], args, 0);
 
     /// <summary>
     /// Builds a RESP array of <paramref name="words"/> followed by the arguments from <paramref name="first"/> on.

@@ -72,10 +72,10 @@ internal static class GroupVersion
     /// <summary>
     /// SORT … BY … LIMIT and GEOSEARCH … COUNT break ties as Redis does, and send the result to Redis replicas.
     /// </summary>
-    public const int StoredTies = 3;
+    public const int RedisTieOrder = 3;
 
     /// <summary>Hash field expiry is sent to Redis replicas.</summary>
-    public const int FieldTimesOfReplicas = 3;
+    public const int ReplicatedFieldExpiries = 3;
 
     /// <summary>
     /// When a large value migrates in chunks, the remaining chunks are rejected if the key was deleted meanwhile.
@@ -124,7 +124,7 @@ internal static class GroupVersion
     public const int StrictTokens = 4;
 
     /// <summary>
-    /// Keys that follow option keywords are found by parsing the options (<see cref="Command.ParsesKeys"/>).
+    /// Keys that follow option keywords are found by parsing the options (<see cref="Command.KeyParser"/>).
     /// </summary>
     public const int ParsedKeys = 4;
 

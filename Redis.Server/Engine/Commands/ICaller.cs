@@ -18,7 +18,7 @@ internal interface ICaller
     /// <summary>
     /// Checks a command called by a script. Returns null if it is allowed, or else the error for the script.
     /// </summary>
-    string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? witness);
+    string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? observer);
 }
 
 /// <summary>

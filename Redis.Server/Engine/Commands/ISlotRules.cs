@@ -10,7 +10,7 @@ internal interface ISlotRules
     byte[] LastRefusal { get; }
 
     /// <summary>Clears what was recorded about the previous request. Called before each log entry or read.</summary>
-    void Forget();
+    void BeginRequest();
 
     /// <summary>
     /// Called when a retried RAFT.ONCE request that changed users, functions or scripts gets its stored reply. The

@@ -16,7 +16,7 @@ internal static class KeyFinder
     public static bool TryFind(Command command, CommandArgs args, List<KeyPosition> keys,
         int version = GroupVersion.Newest)
     {
-        if (command.ParsesKeys is { } parse && version >= GroupVersion.ParsedKeys)
+        if (command.KeyParser is { } parse && version >= GroupVersion.ParsedKeys)
             return command.Accepts(args.Count) && parse(args, keys);
 
         foreach (KeySpec spec in command.Keys)
@@ -27,7 +27,7 @@ internal static class KeyFinder
                 return false;
         }
 
-        return command.CompletesKeys?.Invoke(args, keys) ?? true;
+        return command.ExtraKeyFinder?.Invoke(args, keys) ?? true;
     }
 
     private static bool TryFindFirst(KeySpec spec, CommandArgs args, out int first)

@@ -10,7 +10,7 @@ internal sealed class NodeFaultException(string message, Exception? cause = null
     public bool IsOutOfMemory => GetBaseException() is OutOfMemoryException;
 
     /// <summary>Wraps a node-local exception with a message for the operator.</summary>
-    public static NodeFaultException Of(Exception exception) => exception switch
+    public static NodeFaultException From(Exception exception) => exception switch
     {
         NodeFaultException fault => fault,
         _ when exception.GetBaseException() is OutOfMemoryException => new NodeFaultException(

@@ -8,20 +8,20 @@ internal static class RedisVersion
 {
     public const string Text = "8.8.0";
 
-    private const string First = "7.0.15";
+    private const string Redis70Text = "7.0.15";
 
     /// <summary>
     /// The version reported to clients. It stays at 7.4.1 until all members support the commands of
     /// <see cref="GroupVersion.Redis88"/>, so that clients do not use them early.
     /// </summary>
-    public static string Of(int groupVersion) => groupVersion < GroupVersion.Redis88 ? "7.4.1" : Text;
+    public static string ForClients(int groupVersion) => groupVersion < GroupVersion.Redis88 ? "7.4.1" : Text;
 
     /// <summary>The version reported to scripts, which depends only on the <see cref="GroupVersion"/>.</summary>
-    public static string InScripts(int groupVersion) =>
-        groupVersion < GroupVersion.Streams ? First : Of(groupVersion);
+    public static string ForScripts(int groupVersion) =>
+        groupVersion < GroupVersion.Streams ? Redis70Text : ForClients(groupVersion);
 
     /// <summary>Whether scripts get the features that Redis and Valkey added after 7.0.</summary>
-    public static bool IsPast70(string text) => text != First;
+    public static bool IsPast70(string text) => text != Redis70Text;
 
     /// <summary>Encodes a version like REDIS_VERSION_NUM: one byte each for major, minor and patch.</summary>
     public static int NumberOf(string text)

@@ -3,9 +3,9 @@ namespace Redis.Server.Engine;
 /// <summary>The arguments of WAIT and WAITAOF.</summary>
 /// <param name="IsAof">Whether the command is WAITAOF, whose reply also covers the local node.</param>
 /// <param name="Local">1 if the local node must have persisted the writes; otherwise 0.</param>
-/// <param name="Others">The number of replicas that must acknowledge the writes.</param>
+/// <param name="Replicas">The number of replicas that must acknowledge the writes.</param>
 /// <param name="Timeout">The timeout in milliseconds; 0 waits forever.</param>
-internal readonly record struct WaitArguments(bool IsAof, long Local, long Others, long Timeout)
+internal readonly record struct WaitArguments(bool IsAof, long Local, long Replicas, long Timeout)
 {
     /// <summary>
     /// Parses the arguments. On invalid input, writes an error reply and returns false. <paramref name="now"/> is the

@@ -27,10 +27,10 @@ internal enum EffectForm
     Strings,
 
     /// <summary>Verbatim, or SET for an operation that Redis 7.0 lacks.</summary>
-    Bits,
+    BitOp,
 
     /// <summary>Verbatim, or RESTORE for an aggregate that Redis 7.0 lacks.</summary>
-    Scores,
+    SortedSetStore,
 
     /// <summary>PEXPIREAT, PERSIST or DEL.</summary>
     Expiry,
@@ -39,7 +39,7 @@ internal enum EffectForm
     Field,
 
     /// <summary>SREM of the members that were popped.</summary>
-    Picks,
+    PoppedMembers,
 
     /// <summary>HDEL of the deleted fields, and the expiries of the others.</summary>
     FieldExpiries,
@@ -97,18 +97,18 @@ internal static class EffectForms
         ["msetex"] = EffectForm.Strings,
         ["delex"] = EffectForm.Expiry,
         ["delifeq"] = EffectForm.Expiry,
-        ["bitop"] = EffectForm.Bits,
+        ["bitop"] = EffectForm.BitOp,
         ["pfcount"] = EffectForm.ChangedString,
         ["pfdebug"] = EffectForm.AlwaysVerbatim,
-        ["zunionstore"] = EffectForm.Scores,
-        ["zinterstore"] = EffectForm.Scores,
+        ["zunionstore"] = EffectForm.SortedSetStore,
+        ["zinterstore"] = EffectForm.SortedSetStore,
         ["getex"] = EffectForm.Expiry,
         ["expire"] = EffectForm.Expiry,
         ["pexpire"] = EffectForm.Expiry,
         ["expireat"] = EffectForm.Expiry,
         ["pexpireat"] = EffectForm.Expiry,
         ["hincrbyfloat"] = EffectForm.Field,
-        ["spop"] = EffectForm.Picks,
+        ["spop"] = EffectForm.PoppedMembers,
         ["hexpire"] = EffectForm.FieldExpiries,
         ["hpexpire"] = EffectForm.FieldExpiries,
         ["hexpireat"] = EffectForm.FieldExpiries,
@@ -153,7 +153,7 @@ internal static class EffectForms
         ["function|restore"] = EffectForm.AlwaysVerbatim,
     }.ToFrozenDictionary();
 
-    // These override Forms from GroupVersion.StoredTies on. The replication stream must be identical on all nodes, so
+    // These override Forms from GroupVersion.RedisTieOrder on. The replication stream must be identical on all nodes, so
     // they apply only once every member knows them.
     private static readonly FrozenDictionary<string, EffectForm> LaterForms = new Dictionary<string, EffectForm>
     {
@@ -164,8 +164,8 @@ internal static class EffectForms
         ["hpersist"] = EffectForm.FieldExpiries,
     }.ToFrozenDictionary();
 
-    public static EffectForm Of(Command command, int groupVersion) =>
-        groupVersion >= GroupVersion.StoredTies && LaterForms.TryGetValue(command.FullName, out EffectForm later)
+    public static EffectForm ForCommand(Command command, int groupVersion) =>
+        groupVersion >= GroupVersion.RedisTieOrder && LaterForms.TryGetValue(command.FullName, out EffectForm later)
             ? later
         : Forms.TryGetValue(command.FullName, out EffectForm form) ? form
         : command.IsWrite ? EffectForm.Verbatim

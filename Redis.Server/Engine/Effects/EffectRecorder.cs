@@ -12,7 +12,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private readonly CommandContext _context;
     private readonly EffectStream _stream;
     private int _count;
-    private int _pickedCount;
+    private int _poppedCount;
     private int _removedCount;
     private byte[] _key = new byte[64];
     private int _keyLength;
@@ -29,7 +29,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public int Count => _count;
 
     /// <summary>The members that the current SPOP has removed.</summary>
-    private RespWriter PickedMembers { get; } = new();
+    private RespWriter PoppedMembers { get; } = new();
 
     /// <summary>The stream entries that the current command has deleted.</summary>
     private RespWriter RemovedIds { get; } = new();
@@ -65,7 +65,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
             return; // nothing changed, or the nested calls are already recorded
 
-        EffectForm form = EffectForms.Of(command, _context.Version);
+        EffectForm form = EffectForms.ForCommand(command, _context.Version);
         if (_changes > 0 || form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers)
             Record(form, command, args);
     }
@@ -75,15 +75,15 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void OnMemberPopped(PackedElement member)
     {
-        PickedMembers.BulkString(member);
-        _pickedCount++;
+        PoppedMembers.BulkString(member);
+        _poppedCount++;
     }
 
     public void OnDelivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
         if (group.TryFindPending(id, out PendingEntry pending))
         {
-            Claimed(key, group, id, pending.ConsumerName, pending.DeliveryTime, pending.DeliveryCount);
+            RecordClaim(key, group, id, pending.ConsumerName, pending.DeliveryTime, pending.DeliveryCount);
         }
     }
 
@@ -94,7 +94,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveries)
     {
-        Claimed(key, group, id, consumer, deliveryTime: 0, deliveries);
+        RecordClaim(key, group, id, consumer, deliveryTime: 0, deliveries);
         if (_context.Version < GroupVersion.Redis88Details)
             return;
 
@@ -156,15 +156,15 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         switch (form)
         {
-            case EffectForm.Bits when !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _):
+            case EffectForm.BitOp when !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _):
                 RecordString(args[2]);
                 break;
-            case EffectForm.Scores when SortedSetAlgebraQuery.UsesAggregateCount(args):
+            case EffectForm.SortedSetStore when SortedSetAlgebraQuery.UsesAggregateCount(args):
                 RecordValue(_context.Keyspace.Number, args[1]);
                 break;
-            case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.Bits or EffectForm.Scores:
+            case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.BitOp or EffectForm.SortedSetStore:
                 Select(_context.Keyspace.Number);
-                Commands.Raw(args.IsWhole ? args.Frame : FrameRewriting.Of(args));
+                Commands.Raw(args.CoversFrame ? args.Frame : FrameRewriting.ToFrame(args));
                 _count++;
                 break;
             case EffectForm.String:
@@ -182,8 +182,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.Field:
                 RecordField(args[1], args[2]);
                 break;
-            case EffectForm.Picks:
-                RecordPicked(args[1]);
+            case EffectForm.PoppedMembers:
+                RecordPoppedMembers(args[1]);
                 break;
             case EffectForm.FieldExpiries:
                 RecordFields(args, hasValues: false);
@@ -268,19 +268,19 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     private void RecordField(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
-        if (Find<HashValue>(key) is not { } hash || !hash.TryGet(field, _context.Horizon, out PackedElement value))
+        if (Find<HashValue>(key) is not { } hash || !hash.TryGet(field, _context.ExpiryCutoff, out PackedElement value))
             return;
 
         Begin(4, "HSET"u8).With(key).With(field).With(value); // HSET clears the field's expiry
-        if (TimeOf(hash, field) is >= 0 and long time)
-            RecordTime(key, field, time);
+        if (FieldExpiryOf(hash, field) is >= 0 and long time)
+            RecordFieldExpiry(key, field, time);
     }
 
     /// <summary>A field's expiry; -1 if it has none, or if the group version does not replicate it.</summary>
-    private long TimeOf(HashValue hash, ReadOnlySpan<byte> field) =>
-        _context.Version >= GroupVersion.FieldTimesOfReplicas ? hash.Expiry?.TimeOf(field) ?? -1 : -1;
+    private long FieldExpiryOf(HashValue hash, ReadOnlySpan<byte> field) =>
+        _context.Version >= GroupVersion.ReplicatedFieldExpiries ? hash.Expiry?.TimeOf(field) ?? -1 : -1;
 
-    private void RecordTime(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field, long time)
+    private void RecordFieldExpiry(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field, long time)
     {
         Select(_context.Keyspace.Number);
         _count++;
@@ -288,7 +288,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         FieldExpiryCommand.Add(Commands, field, time);
     }
 
-    private void RecordPicked(ReadOnlySpan<byte> key)
+    private void RecordPoppedMembers(ReadOnlySpan<byte> key)
     {
         if (_context.Keyspace.Peek(key).IsNone)
         {
@@ -296,12 +296,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
         else
         {
-            Begin(2 + _pickedCount, "SREM"u8).With(key);
-            Commands.Raw(PickedMembers.Written);
+            Begin(2 + _poppedCount, "SREM"u8).With(key);
+            Commands.Raw(PoppedMembers.Written);
         }
 
-        PickedMembers.Clear();
-        _pickedCount = 0;
+        PoppedMembers.Clear();
+        _poppedCount = 0;
     }
 
     private void RecordRemoved(ReadOnlySpan<byte> key)
@@ -314,7 +314,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         _removedCount = 0;
     }
 
-    private void Claimed(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
+    private void RecordClaim(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveryTime, long deliveries)
     {
         Begin(14, "XCLAIM"u8).With(key).With(group.Name).With(consumer).With("0"u8).With(id)
@@ -323,20 +323,20 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// Records the fields of a FIELDS block. Before <see cref="GroupVersion.FieldTimesOfReplicas"/>, expiry times are
+    /// Records the fields of a FIELDS block. Before <see cref="GroupVersion.ReplicatedFieldExpiries"/>, expiry times are
     /// not replicated; only an expiry in the past is, as HDEL.
     /// </summary>
     private void RecordFields(CommandArgs args, bool hasValues)
     {
         HashValue? hash = Find<HashValue>(args[1]);
         _ = FieldBlock.TryFind(args, hasValues ? 2 : 1, out int fields, out int end);
-        bool recordsAll = hasValues || _context.Version >= GroupVersion.FieldTimesOfReplicas;
+        bool recordsAll = hasValues || _context.Version >= GroupVersion.ReplicatedFieldExpiries;
         for (int i = fields + 2; i < end; i += hasValues ? 2 : 1)
         {
-            if (hash is null || !hash.Contains(args[i], _context.Horizon))
+            if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))
                 Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
-            else if (!hasValues && TimeOf(hash, args[i]) is >= 0 and long time)
-                RecordTime(args[1], args[i], time);
+            else if (!hasValues && FieldExpiryOf(hash, args[i]) is >= 0 and long time)
+                RecordFieldExpiry(args[1], args[i], time);
             else if (recordsAll)
                 RecordField(args[1], args[i]);
         }
@@ -363,11 +363,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
 
         Delete(key, database);
-        Begin(2 + (hash.CountAt(_context.Horizon) * 2), "HSET"u8, database).With(key);
-        for (HashCursor at = hash.EnumerateFields(_context.Horizon); at.MoveNext();)
+        Begin(2 + (hash.CountAt(_context.ExpiryCutoff) * 2), "HSET"u8, database).With(key);
+        for (HashCursor at = hash.EnumerateFields(_context.ExpiryCutoff); at.MoveNext();)
             With(at.Field).With(at.Value);
 
-        if (_context.Version >= GroupVersion.FieldTimesOfReplicas)
+        if (_context.Version >= GroupVersion.ReplicatedFieldExpiries)
             _count += FieldExpiryCommand.Write(Commands, key, hash.Expiry);
 
         if (expiry > 0)

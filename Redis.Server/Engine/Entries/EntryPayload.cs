@@ -104,7 +104,7 @@ internal static class EntryPayload
 
         // As in Redis, a line of a request ends with CR and any one byte, so there may be no LF.
         ReadOnlySpan<byte> name = Bulk(payload[(payload.IndexOf((byte)'\r') + 2)..], out ReadOnlySpan<byte> rest);
-        if (HasToken(name) && !rest.IsEmpty)
+        if (IsOnceCommand(name) && !rest.IsEmpty)
         {
             token = Bulk(rest, out rest);
             name = rest.IsEmpty ? default : Bulk(rest, out rest);
@@ -117,7 +117,7 @@ internal static class EntryPayload
     }
 
     /// <summary>Recognizes RAFT.ONCE. No other write command has a nine-letter name that begins with "ra".</summary>
-    private static bool HasToken(ReadOnlySpan<byte> name) =>
+    private static bool IsOnceCommand(ReadOnlySpan<byte> name) =>
         name.Length == 9 && (name[0] | 0x20, name[1] | 0x20) is ('r', 'a');
 
     /// <summary>Recognizes EVAL, EVALSHA and FCALL. No other command begins with "ev" or "fc".</summary>

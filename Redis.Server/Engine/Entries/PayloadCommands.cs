@@ -35,40 +35,40 @@ internal sealed class PayloadCommands(CommandTable table)
     /// <summary>
     /// The client's selected database after a transaction, given its reply. Only a successful SELECT changes it.
     /// </summary>
-    public int DatabaseAfter(ReadOnlySpan<byte> payload, ReadOnlySpan<byte> answer, int before)
+    public int DatabaseAfter(ReadOnlySpan<byte> payload, ReadOnlySpan<byte> reply, int before)
     {
         if (new Envelope(payload).Request[0] != EntryPayload.Transaction
-            || ReplyLength.ParseArrayHeader(answer) is not (int line, _))
+            || ReplyLength.ParseArrayHeader(reply) is not (int line, _))
         {
             return before;
         }
 
-        answer = answer[line..];
+        reply = reply[line..];
         payload = FramesIn(payload);
-        while (!answer.IsEmpty && TryTake(ref payload, out Command? command, out CommandArgs args))
+        while (!reply.IsEmpty && TryTake(ref payload, out Command? command, out CommandArgs args))
         {
             if (args.Is(0, "exec"u8))
                 continue; // its conditions have no reply
 
-            if (command?.Has(CommandTraits.Selects) == true && answer[0] == '+'
+            if (command?.Has(CommandTraits.Selects) == true && reply[0] == '+'
                 && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
             {
                 before = (int)number;
             }
 
-            answer = answer[ReplyLength.Of(answer)..];
+            reply = reply[ReplyLength.Measure(reply)..];
         }
 
         return before;
     }
 
     /// <summary>Whether any command in the payload matches the predicate.</summary>
-    public bool Any(ReadOnlySpan<byte> payload, Predicate<Command> kind)
+    public bool Any(ReadOnlySpan<byte> payload, Predicate<Command> predicate)
     {
         payload = FramesIn(payload);
         while (TryTake(ref payload, out Command? command, out _))
         {
-            if (command is not null && kind(command))
+            if (command is not null && predicate(command))
                 return true;
         }
 
@@ -92,7 +92,7 @@ internal sealed class PayloadCommands(CommandTable table)
     public bool HasToken(ReadOnlySpan<byte> payload)
     {
         payload = FramesIn(payload);
-        while (TryTake(ref payload, out Command? command, out _, isInside: false))
+        while (TryTake(ref payload, out Command? command, out _, unwrapsOnce: false))
         {
             if (command == OnceCommand.Row)
                 return true;
@@ -112,7 +112,7 @@ internal sealed class PayloadCommands(CommandTable table)
         };
     }
 
-    private bool TryTake(ref ReadOnlySpan<byte> frames, out Command? command, out CommandArgs args, bool isInside = true)
+    private bool TryTake(ref ReadOnlySpan<byte> frames, out Command? command, out CommandArgs args, bool unwrapsOnce = true)
     {
         command = null;
         args = default;
@@ -121,7 +121,7 @@ internal sealed class PayloadCommands(CommandTable table)
 
         args = _parser.Args(frames[..length]);
         command = table.Lookup(args);
-        if (isInside && OnceCommand.WrapsCommand(command, args))
+        if (unwrapsOnce && OnceCommand.WrapsCommand(command, args))
         {
             args = OnceCommand.Unwrap(command, args);
             command = table.Lookup(args);

@@ -22,7 +22,7 @@ internal static class ResumedPayload
         {
             RequestParser parser = new() { MaxBulkLength = int.MaxValue };
             parser.Parse(waiter.Frame, out _);
-            payload = FrameRewriting.Build([OnceCommand.Row.OwnName, once.Token], parser.Args(waiter.Frame), 0);
+            payload = FrameRewriting.Build([OnceCommand.Row.TopLevelName, once.Token], parser.Args(waiter.Frame), 0);
             payload = once.Version == 2 ? payload : OncePayload.Wrap(once.Version, [], payload.Span);
         }
 
@@ -41,16 +41,16 @@ internal static class ResumedPayload
     }
 
     /// <summary>Strips the header and returns the deadline; 0 if there is no header.</summary>
-    public static long Take(ref ReadOnlySpan<byte> payload, out ulong? sum)
+    public static long Take(ref ReadOnlySpan<byte> payload, out ulong? fingerprint)
     {
-        sum = null;
+        fingerprint = null;
         if (payload[0] is not (EntryPayload.Resumed or EntryPayload.ResumedWithToken))
             return 0;
 
         PayloadReader reader = new(payload, 1);
         long deadline = reader.Long();
-        sum = payload[0] == EntryPayload.ResumedWithToken ? (ulong)reader.Long() : null;
-        payload = payload[(sum is null ? HeaderSize : HeaderSize + sizeof(long))..];
+        fingerprint = payload[0] == EntryPayload.ResumedWithToken ? (ulong)reader.Long() : null;
+        payload = payload[(fingerprint is null ? HeaderSize : HeaderSize + sizeof(long))..];
         return deadline;
     }
 }

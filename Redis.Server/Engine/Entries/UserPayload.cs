@@ -43,12 +43,12 @@ internal static class UserPayload
     private const int NameAt = 1 + 8 + 1 + 4;
     private const int AnonymousSize = 1 + 8 + 8;
 
-    private static readonly byte[] OfDefault = [EntryPayload.DefaultUser];
+    private static readonly byte[] DefaultUserHeader = [EntryPayload.DefaultUser];
 
     public static byte[] Header(string user, long revision, bool isShared)
     {
         if (user == AclUser.DefaultName && revision == 0)
-            return OfDefault;
+            return DefaultUserHeader;
 
         byte[] name = AclText.Bytes(user);
         byte[] header = new byte[NameAt + name.Length];

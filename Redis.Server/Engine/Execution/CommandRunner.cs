@@ -28,9 +28,9 @@ internal sealed class CommandRunner(
     private readonly Command? _exec = context.Table.Find("exec"u8);
     private readonly PayloadCommands _commands = new(context.Table);
     private Command? _command;
-    private bool _hasToken;
-    private int _answerVersion;
-    private ulong? _resumedSum;
+    private bool _hasIdempotencyToken;
+    private int _storedReplyVersion;
+    private ulong? _resumedFingerprint;
     private ReadOnlyMemory<byte> _token;
     private ReadOnlyMemory<byte> _watched;
     private readonly OrderedRights _rights = new(context);
@@ -58,15 +58,15 @@ internal sealed class CommandRunner(
     /// <param name="ranges">Its arguments, if they are known (<see cref="ParsedCommand"/>).</param>
     public bool Prepare(ReadOnlyMemory<byte> payload, Command? command = null, ReadOnlySpan<ArgRange> ranges = default)
     {
-        _once.ReplyDefect ??= ReplyDefect;
+        _once.ReplyInternalError ??= ReplyInternalError;
         int replyAt = context.Reply.Length;
         try
         {
             return Decode(payload, command, ranges);
         }
-        catch (Exception exception) when (DeterministicFault.Is(exception))
+        catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            ReplyDefect(exception, replyAt); // the entry would otherwise stop every node, and again at each start
+            ReplyInternalError(exception, replyAt); // the entry would otherwise stop every node, and again at each start
             return Decode(EntryPayload.TickBytes, null, default);
         }
     }
@@ -79,8 +79,8 @@ internal sealed class CommandRunner(
         context.IsInTransaction = false; // an exception may have aborted the last entry in a transaction
         context.RepliesToScript = false;
         context.Waiting.ResumedDeadline = 0;
-        _answerVersion = 0;
-        _resumedSum = null;
+        _storedReplyVersion = 0;
+        _resumedFingerprint = null;
         _watched = default;
         _rights.Reset();
         IsUndecided = false;
@@ -101,7 +101,7 @@ internal sealed class CommandRunner(
         context.Select(database);
         _payload = payload;
         _command = null;
-        _hasToken = _answerVersion > 0;
+        _hasIdempotencyToken = _storedReplyVersion > 0;
         switch (bytes[0])
         {
             case EntryPayload.Command when !ranges.IsEmpty && known!.Since <= context.Version:
@@ -112,8 +112,8 @@ internal sealed class CommandRunner(
                 Parse(bytes);
                 CommandArgs args = _parser.Args(bytes);
                 _command = Resolve(args);
-                _hasToken = OnceCommand.WrapsCommand(_command, args);
-                if (_hasToken)
+                _hasIdempotencyToken = OnceCommand.WrapsCommand(_command, args);
+                if (_hasIdempotencyToken)
                 {
                     args = OnceCommand.Unwrap(_command, args);
                     _command = Resolve(args);
@@ -132,7 +132,7 @@ internal sealed class CommandRunner(
     {
         Envelope envelope = new(payload.Span);
         context.Waiting.ResumedDeadline = envelope.ResumedDeadline;
-        _resumedSum = envelope.ResumedFingerprint;
+        _resumedFingerprint = envelope.ResumedFingerprint;
         database = envelope.Database;
         if (database < 0)
         {
@@ -167,7 +167,7 @@ internal sealed class CommandRunner(
             return EntryPayload.TickBytes;
         }
 
-        _answerVersion = envelope.ReplyVersion;
+        _storedReplyVersion = envelope.ReplyVersion;
         _token = Envelope.AsMemory(envelope.Token, payload);
         return Envelope.AsMemory(envelope.Request, payload);
     }
@@ -188,7 +188,7 @@ internal sealed class CommandRunner(
     /// time. A leader's first entry also suspends the blocked commands until their nodes confirm that the clients are
     /// still waiting.
     /// </summary>
-    public void Observe(EntryPosition entry, long time, bool beginsTerm)
+    public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
         context.BeginEntry(entry, time);
         if (beginsTerm)
@@ -245,14 +245,14 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>The arguments of the running command; empty inside a transaction.</summary>
-    public IReadOnlyList<byte[]> RunningWords()
+    public IReadOnlyList<byte[]> GetRunningArguments()
     {
         List<byte[]> words = [];
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         if (_payload.Span[0] == EntryPayload.Command && parser.Parse(_payload.Span, out _) == ParseStatus.Complete)
         {
             CommandArgs args = parser.Args(_payload.Span);
-            args = _hasToken ? args.From(OnceCommand.HeadWords) : args;
+            args = _hasIdempotencyToken ? args.From(OnceCommand.PrefixArgumentCount) : args;
             for (int i = 0; i < args.Count; i++)
                 words.Add(args[i].ToArray());
         }
@@ -262,17 +262,17 @@ internal sealed class CommandRunner(
 
     private void Run(EngineClient? client)
     {
-        context.Databases.IsNoTouch = client is { LeavesAccessTimes: true };
+        context.Databases.IsNoTouch = client is { IsNoTouch: true };
         Invalidations? invalidations = _invalidations.IsActive ? _invalidations : null;
         if (invalidations is not null)
-            invalidations.Running = client?.Subscriber;
+            invalidations.RunningClient = client?.Subscriber;
 
         RunPayload(client);
         if (invalidations is not null)
         {
-            invalidations.Running = null;
+            invalidations.RunningClient = null;
             if (!context.WillRunAgain)
-                client?.Tracking?.IsCachingGiven = false;
+                client?.Tracking?.HasCachingCommand = false;
         }
     }
 
@@ -282,17 +282,17 @@ internal sealed class CommandRunner(
         try
         {
             ReadOnlySpan<byte> payload = _payload.Span;
-            context.DenialObserver = client?.DenialWitness;
-            context.Slots?.Forget();
+            context.DenialObserver = client?.DenialObserver;
+            context.Slots?.BeginRequest();
             switch (payload[0])
             {
                 case EntryPayload.Command when _command is null:
                     break; // Decode has written the error
                 case EntryPayload.Command or EntryPayload.Transaction
-                    when _rights.IsDue && !_rights.Allows(payload, client?.DenialWitness):
+                    when _rights.NeedsCheck && !_rights.Allows(payload, client?.DenialObserver):
                 case EntryPayload.Transaction when !_watched.IsEmpty && !AreWatchedKeysUnchanged():
                     break;
-                case EntryPayload.Command or EntryPayload.Transaction when _hasToken && context.IsApplying:
+                case EntryPayload.Command or EntryPayload.Transaction when _hasIdempotencyToken && context.IsApplying:
                     RunOnce(payload, client);
                     break;
                 case EntryPayload.Command or EntryPayload.Transaction:
@@ -335,9 +335,9 @@ internal sealed class CommandRunner(
                     throw new InvalidDataException($"An entry of unknown kind {payload[0]}: a newer version wrote it.");
             }
         }
-        catch (Exception exception) when (DeterministicFault.Is(exception))
+        catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            ReplyDefect(exception, replyAt);
+            ReplyInternalError(exception, replyAt);
         }
     }
 
@@ -376,7 +376,7 @@ internal sealed class CommandRunner(
         else if (context.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
             command => command.DeniesOom(context.Version) && command is not ScriptCommand))
         {
-            context.Reply.Error(OutOfMemoryReply.Of(context.Databases).AsSpan()[1..^2]);
+            context.Reply.Error(OutOfMemoryReply.Build(context.Databases).AsSpan()[1..^2]);
         }
         else if (IsAdmitted(payload))
         {
@@ -385,9 +385,9 @@ internal sealed class CommandRunner(
             {
                 RunRequest(payload, client);
             }
-            catch (Exception exception) when (DeterministicFault.Is(exception))
+            catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
             {
-                ReplyDefect(exception, replyAt: 0);
+                ReplyInternalError(exception, replyAt: 0);
             }
 
             _once.End(request);
@@ -396,14 +396,14 @@ internal sealed class CommandRunner(
 
     private OnceRequest OnceRequestOf(ReadOnlySpan<byte> payload)
     {
-        int version = Math.Max(2, _answerVersion);
+        int version = Math.Max(2, _storedReplyVersion);
         if (_command is not null)
         {
             CommandArgs innerArgs = ArgsIn(payload);
-            int slot = _command.OnlyKeyAt > 0 ? KeySlot.Of(innerArgs[_command.OnlyKeyAt])
+            int slot = _command.SingleKeyPosition > 0 ? KeySlot.Of(innerArgs[_command.SingleKeyPosition])
                 : _commands.FirstSlot(_command, innerArgs) ?? -1;
             RequestFingerprint fingerprint = OnceCommand.FingerprintOf(context, _command, innerArgs);
-            fingerprint = _resumedSum is { } original ? new RequestFingerprint(original, original) : fingerprint;
+            fingerprint = _resumedFingerprint is { } original ? new RequestFingerprint(original, original) : fingerprint;
             ReadOnlySpan<byte> token = _parser.Args(payload)[1];
             return new OnceRequest(token, Prefetcher.HashOf(token, context.Entry), fingerprint, slot, version);
         }
@@ -418,7 +418,7 @@ internal sealed class CommandRunner(
     private CommandArgs ArgsIn(ReadOnlySpan<byte> payload)
     {
         CommandArgs args = _parser.Args(payload);
-        return _hasToken ? args.From(OnceCommand.HeadWords) : args;
+        return _hasIdempotencyToken ? args.From(OnceCommand.PrefixArgumentCount) : args;
     }
 
     /// <summary>Whether this shard group serves the request. Writes the redirection if not.</summary>
@@ -437,18 +437,18 @@ internal sealed class CommandRunner(
         long started = meter?.Start() ?? 0;
         RunTransaction(payload, client);
         if (_exec is not null)
-            meter?.Ran(_exec, default, started, failed: false, client);
+            meter?.OnExecuted(_exec, default, started, failed: false, client);
     }
 
     /// <summary>Tracks the keys that a script reads, for its client's cache.</summary>
-    private void Remember(Command command, CommandArgs args) =>
+    private void TrackScriptRead(Command command, CommandArgs args) =>
         _invalidations.TrackRead(_scriptReader!, command, args);
 
     /// <summary>
     /// Handles a bug that makes a command throw in the same way on every node: reports the exception and replaces the
     /// reply with an error. The replicas are still identical, so the cluster can continue.
     /// </summary>
-    private void ReplyDefect(Exception exception, int replyAt)
+    private void ReplyInternalError(Exception exception, int replyAt)
     {
         onDefect?.Invoke(exception);
         context.Reply.Truncate(replyAt);
@@ -468,7 +468,7 @@ internal sealed class CommandRunner(
             context.CallObserver = meter?.OnScriptStarting(command, args, client);
 
         _scriptReader = command is ScriptCommand ? client?.Tracking : null;
-        context.ScriptReads = _scriptReader is null ? null : _scriptReads ??= Remember;
+        context.ScriptReads = _scriptReader is null ? null : _scriptReads ??= TrackScriptRead;
         long started = meter?.Start() ?? 0;
         int replyStart = context.Reply.Length;
         context.Run(command, args);
@@ -477,7 +477,7 @@ internal sealed class CommandRunner(
         context.ScriptReads = null;
         if (!context.WillRunAgain)
         {
-            meter?.Ran(command, args, started, context.Reply.ErrorCount > errors, client,
+            meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client,
                 context.Reply.Length - replyStart);
             if (client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && command is not ScriptCommand)
                 _invalidations.TrackRead(session, command, args);
@@ -561,10 +561,10 @@ internal sealed class CommandRunner(
             }
             catch (Exception exception) when (exception is not OutOfMemoryException)
             {
-                ReplyDefect(exception, replyAt); // other nodes run the rest of the transaction, so this one does too
+                ReplyInternalError(exception, replyAt); // other nodes run the rest of the transaction, so this one does too
             }
 
-            meter?.Ran(command, args, started, context.Reply.ErrorCount > errors, client);
+            meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);
         }
     }
 

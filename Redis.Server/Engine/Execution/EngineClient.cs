@@ -9,7 +9,7 @@ internal abstract class EngineClient
     public int Database { get; set; }
 
     /// <summary>CLIENT NO-TOUCH: the client's commands do not update the access times of keys.</summary>
-    public bool LeavesAccessTimes { get; set; }
+    public bool IsNoTouch { get; set; }
 
     /// <summary>CLIENT TRACKING; null while it is off.</summary>
     public TrackingSession? Tracking { get; set; }
@@ -21,7 +21,7 @@ internal abstract class EngineClient
     public abstract ISubscriber? Subscriber { get; }
 
     /// <summary>Records denied commands in the ACL log.</summary>
-    public abstract IDenialObserver DenialWitness { get; }
+    public abstract IDenialObserver DenialObserver { get; }
 
     /// <summary>
     /// The original request at a position of the running transaction, if the log holds a placeholder for it because it
@@ -38,11 +38,11 @@ internal abstract class EngineClient
 /// </summary>
 internal interface ICommandMeter
 {
-    /// <summary>Returns a timestamp for <see cref="Ran"/>.</summary>
+    /// <summary>Returns a timestamp for <see cref="OnExecuted"/>.</summary>
     long Start();
 
     /// <summary>Records a finished command. The client is null if it is connected to another node.</summary>
-    void Ran(Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
+    void OnExecuted(Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
 
     /// <summary>
     /// Shows a script command to MONITOR clients, and returns the observer that shows them the script's calls; null if

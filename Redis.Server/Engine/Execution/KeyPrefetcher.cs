@@ -6,11 +6,11 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class KeyPrefetcher(CommandContext context)
 {
-    private const int Most = Prefetch.MaxKeys;
+    private const int Capacity = Prefetch.MaxKeys;
 
-    private readonly uint[] _keys = new uint[Most];
-    private readonly ulong[] _tokens = new ulong[Most];
-    private readonly (EntryPosition Entry, ulong Hash)[] _tokensOfEntries = new (EntryPosition, ulong)[Most];
+    private readonly uint[] _keys = new uint[Capacity];
+    private readonly ulong[] _tokens = new ulong[Capacity];
+    private readonly (EntryPosition Entry, ulong Hash)[] _tokensOfEntries = new (EntryPosition, ulong)[Capacity];
     private Keyspace? _keyspace;
     private int _keyCount;
     private int _tokenCount;
@@ -18,13 +18,13 @@ internal sealed class KeyPrefetcher(CommandContext context)
     /// <summary>
     /// Whether a batch of this many requests is large enough to repay the extra pass that prefetching needs.
     /// </summary>
-    public static bool PaysFor(int requests) => requests >= 4 && Prefetch.IsSupported;
+    public static bool IsWorthwhile(int requests) => requests >= 4 && Prefetch.IsSupported;
 
     /// <summary>
     /// Returns the hash of an entry's idempotency token, reusing the one from <see cref="Note"/> if possible.
     /// </summary>
     public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry) =>
-        _tokensOfEntries[entry.Index % Most] is var known && known.Entry == entry ? known.Hash : SipHash.Hash(token);
+        _tokensOfEntries[entry.Index % Capacity] is var known && known.Entry == entry ? known.Hash : SipHash.Hash(token);
 
     /// <summary>
     /// Queues a payload's key and token for prefetching. Call it at most <see cref="Prefetch.MaxKeys"/> times before
@@ -43,7 +43,7 @@ internal sealed class KeyPrefetcher(CommandContext context)
         {
             _keys[_keyCount++] = KeyTable.HashOf(key);
             if (!token.IsEmpty)
-                _tokensOfEntries[entry.Index % Most] = (entry, _tokens[_tokenCount++] = SipHash.Hash(token));
+                _tokensOfEntries[entry.Index % Capacity] = (entry, _tokens[_tokenCount++] = SipHash.Hash(token));
         }
     }
 

@@ -13,7 +13,7 @@ internal sealed class OrderedRights(CommandContext context)
     private bool _isLockedOut;
 
     /// <summary>Whether the next request has to pass <see cref="Allows"/>.</summary>
-    public bool IsDue => _user is not null;
+    public bool NeedsCheck => _user is not null;
 
     /// <summary>
     /// Clears the previous request's user, so that nothing is checked unless <see cref="Prepare"/> is called.
@@ -27,7 +27,7 @@ internal sealed class OrderedRights(CommandContext context)
         if (user.Revision == context.Users.Revision && !_isLockedOut)
             return;
 
-        string name = AclText.Of(user.Name);
+        string name = AclText.Decode(user.Name);
         if (!context.Users.TryFind(name, out _rights) && (!user.IsShared || name == AclUser.DefaultName))
             return; // a user of the node's own configuration, which no entry has changed
 
@@ -40,8 +40,8 @@ internal sealed class OrderedRights(CommandContext context)
     /// Whether the request may run. If not, writes the error reply. A transaction is rejected as a whole.
     /// </summary>
     /// <param name="request">A command or a transaction.</param>
-    /// <param name="witness">Records a denial in the ACL log; null if the client is connected to another node.</param>
-    public bool Allows(ReadOnlySpan<byte> request, IDenialObserver? witness)
+    /// <param name="observer">Records a denial in the ACL log; null if the client is connected to another node.</param>
+    public bool Allows(ReadOnlySpan<byte> request, IDenialObserver? observer)
     {
         bool isTransaction = request[0] == EntryPayload.Transaction;
         ReadOnlySpan<byte> frames = isTransaction ? request[TransactionPayload.Read(request).FramesAt..] : request;
@@ -49,7 +49,7 @@ internal sealed class OrderedRights(CommandContext context)
             : _rights is null ? $"NOPERM User {_user} has been deleted" : null;
         while (refusal is null && !frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
-            refusal = RefusalOf(_parser.Args(frames[..length]), isTransaction, witness);
+            refusal = RefusalOf(_parser.Args(frames[..length]), isTransaction, observer);
             frames = frames[length..];
         }
 
@@ -62,20 +62,20 @@ internal sealed class OrderedRights(CommandContext context)
         return refusal is null;
     }
 
-    private string? RefusalOf(CommandArgs args, bool isTransaction, IDenialObserver? witness)
+    private string? RefusalOf(CommandArgs args, bool isTransaction, IDenialObserver? observer)
     {
         if (context.Table.Lookup(args) is not { } command || RefusalCommand.Rows.Contains(command))
             return null;
 
-        Command called = command.Form?.Of ?? command;
+        Command called = command.Form?.ClientCommand ?? command;
         AclDenial denial = _rights!.Check(called, args, context.Version);
         if (!denial.IsDenied)
         {
             return OnceCommand.WrapsCommand(command, args)
-                ? RefusalOf(OnceCommand.Unwrap(command, args), isTransaction, witness) : null;
+                ? RefusalOf(OnceCommand.Unwrap(command, args), isTransaction, observer) : null;
         }
 
-        witness?.OnDenied(
+        observer?.OnDenied(
             denial.Reason, isTransaction ? AclContext.Multi : AclContext.TopLevel, denial.Object(called, args));
         return denial.Reply(_user!, called);
     }

@@ -59,7 +59,7 @@ internal static class DumpCommands
         bool isReplaced = options.Replaces && context.Keyspace.Remove(key);
         if (expiry != 0 && !options.IsAbsolute)
             expiry = unchecked(expiry + context.Now);
-        if (expiry != 0 && expiry <= context.Horizon)
+        if (expiry != 0 && expiry <= context.ExpiryCutoff)
         {
             if (isReplaced)
                 context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);

@@ -88,7 +88,7 @@ internal static class ExpireCommands
             return;
         }
 
-        if (at <= context.Horizon)
+        if (at <= context.ExpiryCutoff)
         {
             keyspace.Remove(key);
             keyspace.SignalModified(key, EventClass.Generic, "del"u8);

@@ -73,7 +73,7 @@ internal static class KeyCommands
 
     public static void FlushDb(CommandContext context, CommandArgs args)
     {
-        if (!MayFlush(context, args))
+        if (!CheckFlushArguments(context, args))
             return;
         if (IsAsync(args))
             context.Databases.CountLazilyFreed(context.Keyspace.Count);
@@ -83,7 +83,7 @@ internal static class KeyCommands
 
     public static void FlushAll(CommandContext context, CommandArgs args)
     {
-        if (!MayFlush(context, args))
+        if (!CheckFlushArguments(context, args))
             return;
         if (IsAsync(args))
             context.Databases.CountLazilyFreed(context.Databases.Count);
@@ -154,7 +154,7 @@ internal static class KeyCommands
 
     private static bool IsAsync(CommandArgs args) => args.Is(args.Count - 1, "async"u8);
 
-    private static bool MayFlush(CommandContext context, CommandArgs args)
+    private static bool CheckFlushArguments(CommandContext context, CommandArgs args)
     {
         if (args.Count == 1 || (args.Count == 2 && (args.Is(1, "async"u8) || args.Is(1, "sync"u8))))
             return true;

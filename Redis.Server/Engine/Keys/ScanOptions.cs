@@ -33,12 +33,12 @@ internal readonly ref struct ScanOptions
     /// error. A command that must reply for an absent key between the two steps calls <see cref="TryParseCursor"/> and
     /// <see cref="TryParseOptions"/> instead.
     /// </summary>
-    public static bool TryParse(CommandContext context, CommandArgs args, int position, RedisType within,
+    public static bool TryParse(CommandContext context, CommandArgs args, int position, RedisType scannedType,
         out ScanOptions options)
     {
         options = default;
         return TryParseCursor(context, args[position], out ulong cursor)
-            && TryParseOptions(context, args, position + 1, within, cursor, out options);
+            && TryParseOptions(context, args, position + 1, scannedType, cursor, out options);
     }
 
     /// <summary>
@@ -72,7 +72,7 @@ internal readonly ref struct ScanOptions
     /// (<see cref="RedisType.None"/>), and NOVALUES only for a hash. Returns false after replying with an error.
     /// </summary>
     public static bool TryParseOptions(
-        CommandContext context, CommandArgs args, int first, RedisType within, ulong cursor, out ScanOptions options)
+        CommandContext context, CommandArgs args, int first, RedisType scannedType, ulong cursor, out ScanOptions options)
     {
         options = new ScanOptions { Cursor = cursor, Count = 10 };
         for (int i = first; i < args.Count; i += args.Is(i, "novalues"u8) ? 1 : 2)
@@ -94,13 +94,13 @@ internal readonly ref struct ScanOptions
                 ReadOnlySpan<byte> pattern = args[i + 1];
                 options = options with { Pattern = pattern, HasPattern = !pattern.SequenceEqual("*"u8) };
             }
-            else if (i + 1 < args.Count && within == RedisType.None && args.Is(i, "type"u8))
+            else if (i + 1 < args.Count && scannedType == RedisType.None && args.Is(i, "type"u8))
             {
                 options = options with { TypeName = args[i + 1], HasType = true };
             }
             else if (args.Is(i, "novalues"u8) && !context.Reply.UsesRedis70Format)
             {
-                if (within != RedisType.Hash)
+                if (scannedType != RedisType.Hash)
                 {
                     context.Reply.Error("ERR NOVALUES option can only be used in HSCAN"u8);
                     return false;

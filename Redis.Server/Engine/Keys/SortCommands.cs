@@ -12,10 +12,10 @@ internal static class SortCommands
     [
         new("sort", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, Categories, Sort,
             Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.NeedsCallerRights, CompletesKeys = TryFindStore, ParsesKeys = ParseKeys },
+        { Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore, KeyParser = ParseKeys },
         new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
             Keys.At(1, Reads), Keys.Unknown(Reads))
-        { Traits = CommandTraits.NeedsCallerRights, CompletesKeys = TryFindStore },
+        { Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore },
     ];
 
     public static void Sort(CommandContext context, CommandArgs args) => Run(context, args, mayStore: true);
@@ -177,7 +177,7 @@ internal static class SortCommands
         Comparison<SortItem> compare = options.IsAlphabetic ? CompareBytes : CompareScores;
         (int start, int count) = wanted.GetOffsetAndLength(items.Length);
         if (options is { IsAlphabetic: true, By: not null } && count < items.Length && count > 0
-            && context.Version >= GroupVersion.StoredTies)
+            && context.Version >= GroupVersion.RedisTieOrder)
         {
             new PartialSort<SortItem>(items, (a, b) => direction * compare(a, b), CompareStable)
                 .Run(start, start + count - 1);

@@ -11,13 +11,13 @@ namespace Redis.Server.Engine;
 internal static class OnceCommand
 {
     /// <summary>The number of arguments before the inner command.</summary>
-    public const int HeadWords = 2;
+    public const int PrefixArgumentCount = 2;
 
     // For longer arguments, RequestFingerprint.Legacy covers only the beginning and the end.
     private const int MaxLegacyHashedBytes = 32 * 1024;
 
     /// <summary>RAFT.ONCE needs no ACL permission of its own; the inner command is checked instead.</summary>
-    public static Command Row { get; } = new("raft.once", -HeadWords,
+    public static Command Row { get; } = new("raft.once", -PrefixArgumentCount,
         CommandFlags.Write | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.MovableKeys
             | CommandFlags.NoMandatoryKeys | CommandFlags.Fast,
         AclCategories.None, static (context, _) => context.Reply.Ok(),
@@ -27,34 +27,34 @@ internal static class OnceCommand
     };
 
     /// <summary>Whether the request is a RAFT.ONCE that wraps another command.</summary>
-    public static bool WrapsCommand(Command? command, CommandArgs args) => command == Row && args.Count > HeadWords;
+    public static bool WrapsCommand(Command? command, CommandArgs args) => command == Row && args.Count > PrefixArgumentCount;
 
     /// <summary>The arguments of the inner command, or <paramref name="args"/> if nothing is wrapped.</summary>
     public static CommandArgs Unwrap(Command? command, CommandArgs args) =>
-        WrapsCommand(command, args) ? args.From(HeadWords) : args;
+        WrapsCommand(command, args) ? args.From(PrefixArgumentCount) : args;
 
     /// <summary>
     /// Builds the request for the log, using the original command names regardless of rename-command.
     /// </summary>
-    public static byte[] Build(ReadOnlySpan<byte> token, Command command, CommandArgs inside) =>
-        FrameRewriting.Build([Row.OwnName, token.ToArray(), command.OwnName], inside, 1);
+    public static byte[] Build(ReadOnlySpan<byte> token, Command command, CommandArgs innerArgs) =>
+        FrameRewriting.Build([Row.TopLevelName, token.ToArray(), command.TopLevelName], innerArgs, 1);
 
     /// <summary>
     /// Computes a command's fingerprint. EVALSHA and EVAL of the same script get the same fingerprint, because clients
     /// fall back from one to the other.
     /// </summary>
     [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
-    public static RequestFingerprint FingerprintOf(CommandContext context, Command command, CommandArgs inside)
+    public static RequestFingerprint FingerprintOf(CommandContext context, Command command, CommandArgs innerArgs)
     {
         int rest = 1;
         ulong sum = (ulong)context.Keyspace.Number;
-        if (command.Has(CommandTraits.NamesScript) || command.Has(CommandTraits.NamesScriptDigest))
+        if (command.Has(CommandTraits.TakesScriptSource) || command.Has(CommandTraits.TakesScriptDigest))
         {
             Span<byte> digest = stackalloc byte[SHA1.HashSizeInBytes];
-            if (command.Has(CommandTraits.NamesScript))
-                SHA1.HashData(inside[1], digest);
+            if (command.Has(CommandTraits.TakesScriptSource))
+                SHA1.HashData(innerArgs[1], digest);
             else
-                _ = Convert.FromHexString(System.Text.Encoding.Latin1.GetString(inside[1]), digest, out _, out _);
+                _ = Convert.FromHexString(System.Text.Encoding.Latin1.GetString(innerArgs[1]), digest, out _, out _);
 
             sum = Mix(sum, SipHash.Hash(digest));
             rest = 2;
@@ -64,17 +64,17 @@ internal static class OnceCommand
             sum = Mix(sum, command.NameHash);
         }
 
-        ReadOnlySpan<byte> tail = rest < inside.Count ? inside.Tail(rest) : default;
+        ReadOnlySpan<byte> tail = rest < innerArgs.Count ? innerArgs.Tail(rest) : default;
         return Complete(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.NeedsCallerRights);
     }
 
     /// <summary>Computes a transaction's fingerprint.</summary>
     /// <param name="context">Supplies the database, the caller and the group version.</param>
     /// <param name="frames">The transaction's commands.</param>
-    /// <param name="asksForRights">Whether any of them has <see cref="Command.NeedsCallerRights"/>.</param>
+    /// <param name="needsCallerRights">Whether any of them has <see cref="Command.NeedsCallerRights"/>.</param>
     public static RequestFingerprint FingerprintOf(CommandContext context, ReadOnlySpan<byte> frames,
-        bool asksForRights) =>
-        Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, asksForRights);
+        bool needsCallerRights) =>
+        Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, needsCallerRights);
 
     /// <summary>
     /// Extends the legacy fingerprint of release 0.2.0, which covers only both ends of a long request, to all its
@@ -83,7 +83,7 @@ internal static class OnceCommand
     /// may also read their reply. All unrestricted users count as one user.
     /// </summary>
     private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,
-        bool asksForRights)
+        bool needsCallerRights)
     {
         ulong sum = legacy;
         if (context.Version >= GroupVersion.StrictTokens)
@@ -91,7 +91,7 @@ internal static class OnceCommand
             if (bytes.Length > MaxLegacyHashedBytes)
                 sum = Mix(sum, SipHash.Hash(bytes));
 
-            if (asksForRights)
+            if (needsCallerRights)
                 sum = Mix(sum, context.Caller?.NameHash ?? 0);
         }
 

@@ -29,35 +29,35 @@ internal sealed class OnceExecutor(CommandContext context)
         }.Select(System.Text.Encoding.ASCII.GetBytes),
     ];
 
-    private RespWriter? _reply;
-    private long _changes;
+    private RespWriter? _clientReply;
+    private long _changedKeysAtBegin;
     private bool _hasScriptWritten;
 
     /// <summary>Whether the reply being written will be stored on all nodes.</summary>
-    public bool IsRecording => _reply is not null;
+    public bool IsRecording => _clientReply is not null;
 
     /// <summary>
     /// Replaces the reply from the given offset on with an error for a deterministic bug
     /// (<see cref="DeterministicFault"/>).
     /// </summary>
-    public Action<Exception, int>? ReplyDefect { get; set; }
+    public Action<Exception, int>? ReplyInternalError { get; set; }
 
     // Captures the reply that will be stored. The buffer is bounded because a short request can produce gigabytes
     // (SRANDMEMBER), and every node would run out of memory at the same entry.
-    private RespWriter Answer => field ??= new RespWriter
+    private RespWriter CapturedReply => field ??= new RespWriter
     {
-        MayGrowTo = length => !MayTruncate(Answer) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory,
+        MayGrowTo = length => !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory,
     };
 
     private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
 
-    private StoredReplies Answers => context.Databases.StoredReplies;
+    private StoredReplies Replies => context.Databases.StoredReplies;
 
     /// <summary>
     /// Whether <paramref name="reply"/> is the capture buffer and may be truncated. The limit depends on a node's
     /// memory use, but always exceeds <see cref="MaxStoredReplyBytes"/>, so all nodes record such a reply as too long.
     /// </summary>
-    public bool MayTruncate(RespWriter reply) => reply == Answer && context.Version >= GroupVersion.StrictTokens;
+    public bool MayTruncate(RespWriter reply) => reply == CapturedReply && context.Version >= GroupVersion.StrictTokens;
 
     /// <summary>
     /// Replies to a duplicate request or a misused token. Returns false if the request must be executed.
@@ -67,7 +67,7 @@ internal sealed class OnceExecutor(CommandContext context)
     public bool TryReplyToDuplicate(in OnceRequest request, out ReadOnlySpan<byte> repeated)
     {
         repeated = default;
-        if (Answers.TryFind(request.Token, request.Hash, context.Now, out StoredReply known))
+        if (Replies.TryFind(request.Token, request.Hash, context.Now, out StoredReply known))
         {
             if (!request.Fingerprint.Matches(known.Fingerprint))
                 context.Reply.Error(Errors.TokenReused);
@@ -96,12 +96,12 @@ internal sealed class OnceExecutor(CommandContext context)
     /// <summary>Starts capturing the reply of a request.</summary>
     public void Begin(int version)
     {
-        _reply = context.Reply;
-        Answer.Version = version;
-        Answer.ErrorWritten = _reply.ErrorWritten;
-        context.Reply = Answer;
+        _clientReply = context.Reply;
+        CapturedReply.Version = version;
+        CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
+        context.Reply = CapturedReply;
         context.RepliesToScript = true;
-        _changes = context.Databases.ChangedKeys;
+        _changedKeysAtBegin = context.Databases.ChangedKeys;
         _hasScriptWritten = false;
     }
 
@@ -115,7 +115,7 @@ internal sealed class OnceExecutor(CommandContext context)
     public void OnOptionsChanging(DataOptions next)
     {
         if (context.Version >= GroupVersion.StrictTokens && next.OnceRetention < context.Options.OnceRetention)
-            Answers.ExpireBy(context.Now + next.OnceRetention);
+            Replies.ExpireBy(context.Now + next.OnceRetention);
     }
 
     /// <summary>
@@ -123,25 +123,25 @@ internal sealed class OnceExecutor(CommandContext context)
     /// </summary>
     public void End(in OnceRequest request)
     {
-        RespWriter reply = context.Reply = _reply!;
-        _reply = null;
+        RespWriter reply = context.Reply = _clientReply!;
+        _clientReply = null;
         context.RepliesToScript = false;
-        if (Answer.IsDropped)
+        if (CapturedReply.IsDropped)
         {
-            Answers.Add(request, [], context.Now + context.Options.OnceRetention);
+            Replies.Add(request, [], context.Now + context.Options.OnceRetention);
             reply.Error(TooLong);
         }
         else if (!context.Waiting.IsWaiting)
         {
-            Store(request, Answer.Written);
-            Send(Answer.Written, request.Version, reply);
+            Store(request, CapturedReply.Written);
+            Send(CapturedReply.Written, request.Version, reply);
         }
         else if (!context.Waiting.IsServing)
         {
             context.Databases.Blocked.AttachToken(context.Entry, new OnceWaiter(request));
         }
 
-        Answer.Clear();
+        CapturedReply.Clear();
     }
 
     /// <summary>Runs a blocked client's command again, and stores the reply if the command has a token.</summary>
@@ -178,9 +178,9 @@ internal sealed class OnceExecutor(CommandContext context)
         {
             context.Run(command, args);
         }
-        catch (Exception exception) when (ReplyDefect is not null && DeterministicFault.Is(exception))
+        catch (Exception exception) when (ReplyInternalError is not null && DeterministicFault.IsDeterministic(exception))
         {
-            ReplyDefect(exception, replyAt);
+            ReplyInternalError(exception, replyAt);
         }
     }
 
@@ -197,7 +197,7 @@ internal sealed class OnceExecutor(CommandContext context)
     {
         if (!IsTransientError(answer))
         {
-            Answers.Add(request, answer.Length > MaxStoredReplyBytes ? [] : answer,
+            Replies.Add(request, answer.Length > MaxStoredReplyBytes ? [] : answer,
                 context.Now + context.Options.OnceRetention);
         }
     }
@@ -208,7 +208,7 @@ internal sealed class OnceExecutor(CommandContext context)
     /// </summary>
     private bool IsTransientError(ReadOnlySpan<byte> answer)
     {
-        if (!answer.StartsWith("-"u8) || _hasScriptWritten || context.Databases.ChangedKeys != _changes)
+        if (!answer.StartsWith("-"u8) || _hasScriptWritten || context.Databases.ChangedKeys != _changedKeysAtBegin)
             return false;
 
         int end = answer.IndexOfAny((byte)' ', (byte)'\r');

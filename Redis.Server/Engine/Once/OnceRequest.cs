@@ -14,20 +14,20 @@ internal readonly record struct RequestFingerprint(ulong Value, ulong Legacy)
 /// <summary>A request with an idempotency token (RAFT.ONCE).</summary>
 /// <param name="token">The token chosen by the client.</param>
 /// <param name="hash">The hash of the token.</param>
-/// <param name="sum">The fingerprint of the request.</param>
+/// <param name="fingerprint">The fingerprint of the request.</param>
 /// <param name="slot">The hash slot of the first key; -1 if there is none.</param>
 /// <param name="version">The RESP version of the reply.</param>
-internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, RequestFingerprint sum, int slot,
+internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, RequestFingerprint fingerprint, int slot,
     int version)
 {
-    public OnceRequest(ReadOnlySpan<byte> token, ulong sum, int slot, int version)
-        : this(token, SipHash.Hash(token), new RequestFingerprint(sum, sum), slot, version)
+    public OnceRequest(ReadOnlySpan<byte> token, ulong fingerprint, int slot, int version)
+        : this(token, SipHash.Hash(token), new RequestFingerprint(fingerprint, fingerprint), slot, version)
     {
     }
 
     public readonly ReadOnlySpan<byte> Token = token;
     public readonly ulong Hash = hash;
-    public readonly RequestFingerprint Fingerprint = sum;
+    public readonly RequestFingerprint Fingerprint = fingerprint;
     public readonly int Slot = slot;
     public readonly int Version = version;
 }

@@ -14,7 +14,7 @@ internal static class OutOfMemoryReply
     private static readonly byte[] Plain = [(byte)'-', .. Errors.OutOfMemory, .. "\r\n"u8];
 
     /// <summary>Returns the complete RESP error. Thread-safe.</summary>
-    public static byte[] Of(Databases databases)
+    public static byte[] Build(Databases databases)
     {
         long replyBytes = databases.StoredReplies.MemoryBytes;
         if (replyBytes <= Math.Max(NegligibleBytes, databases.UsedMemory / 10))

@@ -21,7 +21,7 @@ internal sealed class StoredReplies
     public const int MaxTokenBytes = byte.MaxValue;
 
     private const int HeaderSize = 24;
-    private const int FirstBlock = 1024;
+    private const int FirstBlockBytes = 1024;
     private const int MinFilterTokens = 1024;
     private const int MaxFilterTokens = 1 << 30;
 
@@ -63,39 +63,39 @@ internal sealed class StoredReplies
     /// Finds the newest reply stored for a token. Returns false if there is none, or if it has expired at cluster time
     /// <paramref name="now"/>.
     /// </summary>
-    public bool TryFind(ReadOnlySpan<byte> token, ulong hash, long now, out StoredReply answer)
+    public bool TryFind(ReadOnlySpan<byte> token, ulong hash, long now, out StoredReply reply)
     {
-        answer = default;
+        reply = default;
         if (_filter?.MayContain(hash) != true)
             return false;
 
         for (int i = _blocks.Count - 1; i >= 0; i--)
         {
-            if (_blocks[i].TryFind(token, hash, out answer))
-                return answer.ExpiresAt > now;
+            if (_blocks[i].TryFind(token, hash, out reply))
+                return reply.ExpiresAt > now;
         }
 
         return false;
     }
 
     /// <summary>Stores a reply until the given time. It supersedes any earlier reply for the token.</summary>
-    public void Add(in OnceRequest request, ReadOnlySpan<byte> answer, long expiresAt)
+    public void Add(in OnceRequest request, ReadOnlySpan<byte> reply, long expiresAt)
     {
-        int length = LengthOf(request.Token.Length, answer.Length);
+        int length = LengthOf(request.Token.Length, reply.Length);
         Span<byte> record = _latest is null ? default : _latest.GetFreeSpan(length);
         if (record.IsEmpty)
             record = AddBlock(length).GetFreeSpan(length);
 
         BinaryPrimitives.WriteInt64LittleEndian(record, expiresAt);
         BinaryPrimitives.WriteUInt64LittleEndian(record[8..], request.Fingerprint.Value);
-        BinaryPrimitives.WriteInt32LittleEndian(record[16..], answer.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(record[16..], reply.Length);
         BinaryPrimitives.WriteInt16LittleEndian(record[20..], (short)request.Slot);
         record[22] = (byte)request.Version;
         record[23] = (byte)request.Token.Length;
         request.Token.CopyTo(record[HeaderSize..]);
         record = record[(HeaderSize + request.Token.Length)..];
-        answer.CopyTo(record);
-        record[answer.Length..].Clear();
+        reply.CopyTo(record);
+        record[reply.Length..].Clear();
         _latest!.Add(length, request.Hash, expiresAt);
         Count++;
         _filter!.Add(request.Hash);
@@ -115,13 +115,13 @@ internal sealed class StoredReplies
         _first = _blocks.Count == 0 ? null : _blocks[0];
         _latest = _latest == block ? null : _latest;
         Count -= block.Count;
-        Account(-block.MemoryBytes);
+        AddMemoryBytes(-block.MemoryBytes);
         if (--_nextBlocks < 0)
             (_nextBlocks, _nextSlot) = (0, 0);
 
         if (_first is null)
         {
-            Account(-(_filter?.MemoryBytes ?? 0) - (_next?.MemoryBytes ?? 0));
+            AddMemoryBytes(-(_filter?.MemoryBytes ?? 0) - (_next?.MemoryBytes ?? 0));
             (_filter, _next) = (null, null);
         }
     }
@@ -156,7 +156,7 @@ internal sealed class StoredReplies
         {
             for (ReadOnlySpan<byte> left = block.Records.Span; !left.IsEmpty;)
             {
-                StoredReply answer = First(left);
+                StoredReply answer = ReadFirst(left);
                 left = left[answer.Length..];
                 latest.Remove(SipHash.Hash(answer.Token));
                 if (answer.ExpiresAt <= now)
@@ -182,7 +182,7 @@ internal sealed class StoredReplies
     {
         for (ReadOnlySpan<byte> left = records; !left.IsEmpty;)
         {
-            int length = left.Length < HeaderSize ? 0 : First(left).Length;
+            int length = left.Length < HeaderSize ? 0 : ReadFirst(left).Length;
             if (length == 0 || length > left.Length)
                 return false;
 
@@ -191,7 +191,7 @@ internal sealed class StoredReplies
 
         while (!records.IsEmpty)
         {
-            StoredReply record = First(records);
+            StoredReply record = ReadFirst(records);
             Add(new OnceRequest(record.Token, record.Fingerprint, record.Slot, record.Version), record.Reply,
                 record.ExpiresAt);
             records = records[record.Length..];
@@ -203,12 +203,12 @@ internal sealed class StoredReplies
     /// <summary>Rewrites the expiry times in a copy of some records.</summary>
     public static void ChangeExpiry(Span<byte> records, Func<long, long> change)
     {
-        for (; !records.IsEmpty; records = records[First(records).Length..])
-            BinaryPrimitives.WriteInt64LittleEndian(records, change(First(records).ExpiresAt));
+        for (; !records.IsEmpty; records = records[ReadFirst(records).Length..])
+            BinaryPrimitives.WriteInt64LittleEndian(records, change(ReadFirst(records).ExpiresAt));
     }
 
     /// <summary>Reads the first record. Its length is 0 if it is truncated or malformed.</summary>
-    public static StoredReply First(ReadOnlySpan<byte> records)
+    public static StoredReply ReadFirst(ReadOnlySpan<byte> records)
     {
         int answer = BinaryPrimitives.ReadInt32LittleEndian(records[16..]);
         int token = records[23];
@@ -216,19 +216,19 @@ internal sealed class StoredReplies
             : new StoredReply(records[..(HeaderSize + token + answer)], LengthOf(token, answer));
     }
 
-    private static int LengthOf(int token, int answer) =>
-        checked(HeaderSize + token + answer + StoredReplyBlock.Alignment - 1) & -StoredReplyBlock.Alignment;
+    private static int LengthOf(int tokenLength, int replyLength) =>
+        checked(HeaderSize + tokenLength + replyLength + StoredReplyBlock.Alignment - 1) & -StoredReplyBlock.Alignment;
 
     /// <summary>Starts a new block that can hold a record of the given length.</summary>
     private StoredReplyBlock AddBlock(int length)
     {
-        int size = Math.Clamp(2 * (_latest?.Bytes.Length ?? 0), FirstBlock, StoredReplyBlock.MaxBytes);
+        int size = Math.Clamp(2 * (_latest?.Bytes.Length ?? 0), FirstBlockBytes, StoredReplyBlock.MaxBytes);
         _latest = new StoredReplyBlock(Math.Max(length, size));
         _blocks.Add(_latest);
         _first ??= _latest;
-        Account(_latest.MemoryBytes);
+        AddMemoryBytes(_latest.MemoryBytes);
         if (_filter is null)
-            Account((_filter = new TokenFilter(MinFilterTokens)).MemoryBytes);
+            AddMemoryBytes((_filter = new TokenFilter(MinFilterTokens)).MemoryBytes);
 
         return _latest;
     }
@@ -242,7 +242,7 @@ internal sealed class StoredReplies
         {
             _next = new TokenFilter((int)Math.Clamp(3L * Count, MinFilterTokens, MaxFilterTokens));
             (_nextBlocks, _nextSlot) = (0, 0);
-            Account(_next.MemoryBytes);
+            AddMemoryBytes(_next.MemoryBytes);
         }
 
         if (!_blocks[_nextBlocks].AddToFilter(ref _nextSlot, SlotsPerStep, _next))
@@ -250,10 +250,10 @@ internal sealed class StoredReplies
 
         if (_nextBlocks == _blocks.Count)
         {
-            Account(-_filter!.MemoryBytes);
+            AddMemoryBytes(-_filter!.MemoryBytes);
             (_filter, _next) = (_next, null);
         }
     }
 
-    private void Account(long bytes) => Volatile.Write(ref _memoryBytes, _memoryBytes + bytes);
+    private void AddMemoryBytes(long bytes) => Volatile.Write(ref _memoryBytes, _memoryBytes + bytes);
 }

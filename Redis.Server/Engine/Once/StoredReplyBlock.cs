@@ -70,7 +70,7 @@ internal sealed class StoredReplyBlock
 
         for (Span<byte> left = Bytes.AsSpan(0, Length); !left.IsEmpty;)
         {
-            StoredReply answer = StoredReplies.First(left);
+            StoredReply answer = StoredReplies.ReadFirst(left);
             BinaryPrimitives.WriteInt64LittleEndian(left, Math.Min(answer.ExpiresAt, time));
             left = left[answer.Length..];
         }
@@ -90,7 +90,7 @@ internal sealed class StoredReplyBlock
             if (found >> OffsetBits != hash >> OffsetBits)
                 continue;
 
-            StoredReply other = StoredReplies.First(Bytes.AsSpan(((ushort)found - 1) * Alignment));
+            StoredReply other = StoredReplies.ReadFirst(Bytes.AsSpan(((ushort)found - 1) * Alignment));
             if (other.Token.SequenceEqual(token))
                 answer = other;
         }

@@ -13,19 +13,19 @@ internal sealed class TokenFilter
     private const int UnusedBits = 16;
 
     private readonly ulong[] _words;
-    private int _left;
+    private int _remainingCapacity;
 
     /// <param name="tokens">The capacity; at least 2.</param>
     public TokenFilter(int tokens)
     {
         _words = new ulong[tokens / TokensPerWord];
-        _left = tokens;
+        _remainingCapacity = tokens;
     }
 
     /// <summary>
     /// Whether the capacity is used up, so that the filter should be rebuilt from the remaining tokens.
     /// </summary>
-    public bool IsFull => _left <= 0;
+    public bool IsFull => _remainingCapacity <= 0;
 
     public long MemoryBytes => HeapSize.ObjectOverhead + (long)_words.Length * sizeof(ulong);
 
@@ -39,7 +39,7 @@ internal sealed class TokenFilter
     public void Add(ulong hash)
     {
         _words[WordIndex(hash)] |= BitsOf(hash);
-        _left--;
+        _remainingCapacity--;
     }
 
     /// <summary>Prefetches the token's word into the CPU cache.</summary>

@@ -73,7 +73,7 @@ internal sealed class Channels
     /// receivers.
     /// </summary>
     public int Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
-        Publish(channel, message, isNews: false, of: null);
+        Publish(channel, message, isServerEvent: false, filter: null);
 
     /// <summary>
     /// Publishes a server event such as +switch-master. It is not delivered to patterns that begin with a wildcard,
@@ -84,21 +84,21 @@ internal sealed class Channels
     /// <param name="filter">Selects the receivers; null selects all.</param>
     public void PublishServerEvent(
         ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, Predicate<ISubscriber>? filter = null) =>
-        Publish(channel, message, isNews: true, filter);
+        Publish(channel, message, isServerEvent: true, filter);
 
     private int Publish(
-        ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isNews, Predicate<ISubscriber>? of)
+        ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isServerEvent, Predicate<ISubscriber>? filter)
     {
-        int receivers = Deliver(SubscriptionKind.Channel, "message"u8, channel, message, of);
+        int receivers = Deliver(SubscriptionKind.Channel, "message"u8, channel, message, filter);
         Dict<HashSet<ISubscriber>> patterns = _tables[(int)SubscriptionKind.Pattern];
         for (int i = 0; i < patterns.Count; i++)
         {
             byte[] pattern = patterns.KeyArrayAt(i);
-            if (!Glob.Matches(pattern, channel) || (isNews && pattern is [(byte)'*' or (byte)'?', ..]))
+            if (!Glob.Matches(pattern, channel) || (isServerEvent && pattern is [(byte)'*' or (byte)'?', ..]))
                 continue;
             foreach (ISubscriber subscriber in patterns.ValueAt(i))
             {
-                if (of is null || of(subscriber))
+                if (filter is null || filter(subscriber))
                     subscriber.Push(EncodeMatch(subscriber.ProtocolVersion, pattern, channel, message));
             }
 
@@ -118,13 +118,13 @@ internal sealed class Channels
     /// <summary>
     /// Unsubscribes clients from shard channels whose slot has moved to another group, and notifies them as Redis does.
     /// </summary>
-    public void EndShardChannels(Predicate<byte[]> isGone)
+    public void EndShardChannels(Predicate<byte[]> hasMoved)
     {
         Dict<HashSet<ISubscriber>> table = _tables[(int)SubscriptionKind.ShardChannel];
         for (int i = table.Count - 1; i >= 0; i--)
         {
             byte[] name = table.KeyArrayAt(i);
-            if (!isGone(name))
+            if (!hasMoved(name))
                 continue;
 
             foreach (ISubscriber subscriber in table.ValueAt(i).ToArray())

@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEventClasses> classes) : IKeyspaceObserver
 {
-    private static ReadOnlySpan<byte> End => "__:"u8;
+    private static ReadOnlySpan<byte> PrefixEnd => "__:"u8;
 
     private readonly List<(int Database, byte[] Key)> _misses = [];
     private readonly List<byte[]> _fields = [];
@@ -74,11 +74,11 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     {
     }
 
-    private void Publish(KeyspaceEventClasses wanted, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    private void Publish(KeyspaceEventClasses enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
-        if ((wanted & KeyspaceEventClasses.Keyspace) != 0)
+        if ((enabled & KeyspaceEventClasses.Keyspace) != 0)
             channels.Publish(Channel("__keyspace@"u8, database, key), name);
-        if ((wanted & KeyspaceEventClasses.Keyevent) != 0)
+        if ((enabled & KeyspaceEventClasses.Keyevent) != 0)
             channels.Publish(Channel("__keyevent@"u8, database, name), key);
     }
 
@@ -86,7 +86,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     /// Publishes hash field events. Keys and fields may contain any byte, so they are length-prefixed: "3:red,4:blue".
     /// </summary>
     private void PublishFields(
-        KeyspaceEventClasses wanted, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+        KeyspaceEventClasses enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         const byte Bar = (byte)'|', NewLine = (byte)'\n';
         List<byte> fields = [];
@@ -97,17 +97,17 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
             fields.AddRange(WithLength(field));
         }
 
-        if ((wanted & KeyspaceEventClasses.Subkeyspace) != 0)
+        if ((enabled & KeyspaceEventClasses.Subkeyspace) != 0)
             channels.Publish(Channel("__subkeyspace@"u8, database, key), [.. name, Bar, .. fields]);
-        if ((wanted & KeyspaceEventClasses.Subkeyevent) != 0)
+        if ((enabled & KeyspaceEventClasses.Subkeyevent) != 0)
             channels.Publish(Channel("__subkeyevent@"u8, database, name), [.. WithLength(key), Bar, .. fields]);
-        if ((wanted & KeyspaceEventClasses.SubkeyspaceItem) != 0 && !key.Contains(NewLine))
+        if ((enabled & KeyspaceEventClasses.SubkeyspaceItem) != 0 && !key.Contains(NewLine))
         {
             foreach (byte[] field in _fields)
                 channels.Publish(Channel("__subkeyspaceitem@"u8, database, [.. key, NewLine, .. field]), name);
         }
 
-        if ((wanted & KeyspaceEventClasses.SubkeyspaceEvent) != 0)
+        if ((enabled & KeyspaceEventClasses.SubkeyspaceEvent) != 0)
             channels.Publish(Channel("__subkeyspaceevent@"u8, database, [.. name, Bar, .. key]), [.. fields]);
 
         static byte[] WithLength(ReadOnlySpan<byte> text)
@@ -119,13 +119,13 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
 
     private ReadOnlySpan<byte> Channel(ReadOnlySpan<byte> prefix, int database, ReadOnlySpan<byte> rest)
     {
-        int maxLength = prefix.Length + Numbers.MaxIntegerLength + End.Length + rest.Length;
+        int maxLength = prefix.Length + Numbers.MaxIntegerLength + PrefixEnd.Length + rest.Length;
         if (_channel.Length < maxLength)
             _channel = new byte[maxLength];
         prefix.CopyTo(_channel);
         int length = prefix.Length + Numbers.FormatInteger(database, _channel.AsSpan(prefix.Length));
-        End.CopyTo(_channel.AsSpan(length));
-        length += End.Length;
+        PrefixEnd.CopyTo(_channel.AsSpan(length));
+        length += PrefixEnd.Length;
         rest.CopyTo(_channel.AsSpan(length));
         return _channel.AsSpan(0, length + rest.Length);
     }

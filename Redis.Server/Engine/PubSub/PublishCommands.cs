@@ -17,10 +17,10 @@ internal static class PublishCommands
             context.Reply.Integer(context.Channels.Publish(args[1], args[2]));
             context.Channels.ForwardToOtherGroups?.Invoke(args[1], args[2]);
         })
-        { Traits = CommandTraits.NamesChannel | CommandTraits.AcceptedByFollowers },
+        { Traits = CommandTraits.TakesChannel | CommandTraits.AcceptedByFollowers },
         new("spublish", 3, Flags, AclCategories.None, (context, args) =>
             context.Reply.Integer(context.Channels.PublishToShard(args[1], args[2])),
             Keys.At(1, KeyFlags.NotKey))
-        { Traits = CommandTraits.NamesChannel },
+        { Traits = CommandTraits.TakesChannel },
     ];
 }

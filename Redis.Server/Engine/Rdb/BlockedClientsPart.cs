@@ -32,7 +32,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         using MemoryStream bytes = new();
         using BinaryWriter writer = new(bytes);
         writer.Write(clients.Count);
-        foreach (BlockedClient client in clients.InOrderOfArrival)
+        foreach (BlockedClient client in clients.InArrivalOrder)
         {
             writer.Write(client.Id.Term);
             writer.Write(client.Id.Index);
@@ -54,13 +54,13 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         SaveErrors(extras);
         SaveTokens(extras);
         SaveIncarnations(extras);
-        if (clients.InOrderOfArrival.Any(static client => client.IsSuspended))
-            extras.Add(SuspendedField, [.. clients.InOrderOfArrival.Select(static c => (byte)(c.IsSuspended ? 1 : 0))]);
-        if (!clients.InOrderOfArrival.Any(static client => client.Database > 0))
+        if (clients.InArrivalOrder.Any(static client => client.IsSuspended))
+            extras.Add(SuspendedField, [.. clients.InArrivalOrder.Select(static c => (byte)(c.IsSuspended ? 1 : 0))]);
+        if (!clients.InArrivalOrder.Any(static client => client.Database > 0))
             return;
         byte[] databases = new byte[clients.Count * sizeof(int)];
         int place = 0;
-        foreach (BlockedClient client in clients.InOrderOfArrival)
+        foreach (BlockedClient client in clients.InArrivalOrder)
             BinaryPrimitives.WriteInt32LittleEndian(databases.AsSpan(place++ * sizeof(int)), client.Database);
         extras.Add(DatabasesField, databases);
     }
@@ -103,11 +103,11 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 
     private void SaveErrors(RdbExtras extras)
     {
-        if (!clients.InOrderOfArrival.Any(static client => client.PendingError.Length > 0))
+        if (!clients.InArrivalOrder.Any(static client => client.PendingError.Length > 0))
             return;
         using MemoryStream bytes = new();
         using BinaryWriter writer = new(bytes);
-        foreach (BlockedClient client in clients.InOrderOfArrival)
+        foreach (BlockedClient client in clients.InArrivalOrder)
         {
             writer.Write(client.PendingError.Length);
             writer.Write(client.PendingError);
@@ -119,11 +119,11 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 
     private void SaveTokens(RdbExtras extras)
     {
-        if (!clients.InOrderOfArrival.Any(static client => client.Once is not null))
+        if (!clients.InArrivalOrder.Any(static client => client.Once is not null))
             return;
         using MemoryStream bytes = new();
         using BinaryWriter writer = new(bytes);
-        foreach (BlockedClient client in clients.InOrderOfArrival)
+        foreach (BlockedClient client in clients.InArrivalOrder)
         {
             OnceWaiter once = client.Once ?? new OnceWaiter([], 0, 0, 0);
             writer.Write((byte)once.Version);
@@ -142,7 +142,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         if (extras.Find(TokensField) is not { } bytes)
             return;
         using BinaryReader reader = new(new MemoryStream(bytes));
-        foreach (BlockedClient client in clients.InOrderOfArrival)
+        foreach (BlockedClient client in clients.InArrivalOrder)
         {
             (byte version, short slot, ulong fingerprint) =
                 (reader.ReadByte(), reader.ReadInt16(), reader.ReadUInt64());
@@ -154,11 +154,11 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 
     private void SaveIncarnations(RdbExtras extras)
     {
-        if (!clients.InOrderOfArrival.Any(static client => client.IncarnationId != 0))
+        if (!clients.InArrivalOrder.Any(static client => client.IncarnationId != 0))
             return;
         byte[] incarnations = new byte[clients.Count * sizeof(long)];
         int place = 0;
-        foreach (BlockedClient client in clients.InOrderOfArrival)
+        foreach (BlockedClient client in clients.InArrivalOrder)
             BinaryPrimitives.WriteInt64LittleEndian(incarnations.AsSpan(place++ * sizeof(long)), client.IncarnationId);
         extras.Add(IncarnationsField, incarnations);
     }

@@ -20,9 +20,9 @@ internal sealed class RdbReader
     private readonly RdbInput _input;
     private readonly RdbValueReader _values;
     private readonly List<LoadedDatabase> _databases = [];
-    private readonly HashFieldExpiries _fieldTimes = new();
+    private readonly HashFieldExpiries _fieldExpiries = new();
     private readonly ConsumerActiveTimes _activeTimes = new();
-    private readonly SetEncodingField _setForm = new();
+    private readonly SetEncodingField _setEncoding = new();
     private readonly StreamSupplement _streamSupplement = new();
     private long _keysRead;
     private long _usedMemory;
@@ -212,7 +212,7 @@ internal sealed class RdbReader
         byte[] value = _input.ReadString();
         if (name.AsSpan().SequenceEqual(RdbFile.FieldExpiriesField))
         {
-            _fieldTimes.Read(value);
+            _fieldExpiries.Read(value);
             return;
         }
 
@@ -230,7 +230,7 @@ internal sealed class RdbReader
 
         if (name.AsSpan().SequenceEqual(RdbFile.SetEncodingFieldName))
         {
-            _setForm.Read();
+            _setEncoding.Read();
             return;
         }
 
@@ -273,10 +273,10 @@ internal sealed class RdbReader
         try
         {
             value = _values.Read(_input, type);
-            _fieldTimes.ApplyTo(value);
+            _fieldExpiries.ApplyTo(value);
             _streamSupplement.ApplyTo(value);
             _activeTimes.ApplyTo(value);
-            _setForm.ApplyTo(value);
+            _setEncoding.ApplyTo(value);
         }
         catch (RdbUnsupportedException e)
         {

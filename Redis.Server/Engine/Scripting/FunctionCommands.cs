@@ -43,7 +43,7 @@ internal static class FunctionCommands
 
         if (!ScriptCommands.TryParseKeyCount(context, args, "ERR Bad number of keys provided"u8, out int keys))
             return;
-        if (ScriptCommands.Admit(context, found.Function.Flags, isDeclared: true, isReadOnly) is not { } run)
+        if (ScriptCommands.Admit(context, found.Function.Flags, hasDeclaredFlags: true, isReadOnly) is not { } run)
             return;
         string name = found.Function.Name;
         bool isPart = context.Version >= GroupVersion.LibraryParts;
@@ -87,12 +87,12 @@ internal static class FunctionCommands
     /// </summary>
     private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code) =>
         context.Scripts.Libraries.Find(code) is { } same
-            && context.Common?.IsDoneAlready(CommonKind.Library, same.Name) == true ? same : null;
+            && context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name) == true ? same : null;
 
     private static void NotifyChanged(CommandContext context, params IEnumerable<string> libraries)
     {
         foreach (string name in libraries)
-            context.Common?.Changed(CommonKind.Library, name);
+            context.SharedItemObserver?.OnItemChanged(SharedItemKind.Library, name);
     }
 
     private static void Delete(CommandContext context, CommandArgs args)
@@ -103,7 +103,7 @@ internal static class FunctionCommands
             context.Reply.Ok();
             NotifyChanged(context, name);
         }
-        else if (context.Common?.IsDoneAlready(CommonKind.Library, name) == true)
+        else if (context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, name) == true)
         {
             context.Reply.Ok();
         }
@@ -191,7 +191,7 @@ internal static class FunctionCommands
 
         reply.MapHeader(2);
         reply.BulkString("running_script"u8);
-        context.Scripts.Monitor.WriteRunning(reply);
+        context.Scripts.Monitor.WriteRunningScript(reply);
         reply.BulkString("engines"u8);
         reply.MapHeader(1);
         reply.BulkString("LUA"u8);

@@ -25,11 +25,11 @@ internal interface IScriptHost
     /// </summary>
     /// <param name="entry">The index of the log entry that runs the script.</param>
     /// <param name="number">The sequence number of this decision within the entry.</param>
-    /// <param name="own">This node's reply, which is proposed if the node is the leader.</param>
+    /// <param name="localReply">This node's reply, which is proposed if the node is the leader.</param>
     /// <returns>
     /// The leader's reply, or null if this node abandons the script, as when it installs a snapshot instead.
     /// </returns>
-    byte[]? WaitForLeaderReply(long entry, int number, byte[] own);
+    byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply);
 
     /// <summary>
     /// Serves other clients while the script runs. <paramref name="isFirst"/> is true on the first call for a script.

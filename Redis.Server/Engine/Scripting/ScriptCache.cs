@@ -51,7 +51,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     public const int MaxEvalScripts = 500;
 
     private const string Field = "raft-script";
-    private const string RecentField = "raft-eval-script";
+    private const string EvictableField = "raft-eval-script";
 
     // Estimated overhead per script: the digest string, the object and the dictionary entry.
     private const int EntryBytes = 240;
@@ -176,7 +176,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
         foreach (string name in PinnedDigests)
             extras.Add(Field, _scripts[name].Body);
         foreach (CachedScript script in _lru)
-            extras.Add(RecentField, script.Body);
+            extras.Add(EvictableField, script.Body);
     }
 
     public void Restore(RdbExtras extras)

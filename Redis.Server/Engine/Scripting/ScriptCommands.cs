@@ -15,7 +15,7 @@ internal static class ScriptCommands
                 ScriptHeader.HasShebang(args[1]) && IsKnownRead(scripts.Cache.FindBySource(args[1])),
             ReadWrite)
         {
-            Traits = CommandTraits.NamesScript,
+            Traits = CommandTraits.TakesScriptSource,
             IsInferredRead = static (scripts, args) =>
                 scripts.Cache.FindBySource(args[1]) is { IsInferredReadOnly: true },
         },
@@ -25,7 +25,7 @@ internal static class ScriptCommands
         new ScriptCommand("evalsha", CommandFlags.Logged | CommandFlags.MayReplicate, EvalSha,
             static (scripts, args) => IsKnownRead(scripts.Cache.Find(args[1])), ReadWrite)
         {
-            Traits = CommandTraits.NamesScriptDigest,
+            Traits = CommandTraits.TakesScriptDigest,
             IsInferredRead = static (scripts, args) => scripts.Cache.Find(args[1]) is { IsInferredReadOnly: true },
         },
         new ScriptCommand("evalsha_ro", CommandFlags.ReadOnly, EvalShaReadOnly, static (_, _) => true, ReadOnly),
@@ -74,13 +74,13 @@ internal static class ScriptCommands
     /// <summary>
     /// Derives a script's restrictions from its flags. Writes an error and returns null if the script may not run.
     /// </summary>
-    public static ScriptRun? Admit(CommandContext context, ScriptFlags flags, bool isDeclared, bool isReadOnlyCall)
+    public static ScriptRun? Admit(CommandContext context, ScriptFlags flags, bool hasDeclaredFlags, bool isReadOnlyCall)
     {
         bool isDeclaredReadOnly = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
         bool isReadOnly = isDeclaredReadOnly || !context.IsApplying;
         bool isOverMaxmemory = context.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
-        if (!isDeclared)
-            return new ScriptRun(isReadOnly, RefusesOom: isOverMaxmemory);
+        if (!hasDeclaredFlags)
+            return new ScriptRun(isReadOnly, IsOverMaxMemory: isOverMaxmemory);
         if (isReadOnlyCall && (flags & ScriptFlags.NoWrites) == 0)
         {
             context.Reply.Error("ERR Can not execute a script with write flag using *_ro command."u8);
@@ -97,7 +97,7 @@ internal static class ScriptCommands
             return null;
         }
 
-        return new ScriptRun(isReadOnly, RefusesOom: false);
+        return new ScriptRun(isReadOnly, IsOverMaxMemory: false);
     }
 
     private static void Eval(CommandContext context, CommandArgs args) => Eval(context, args, isReadOnly: false);
@@ -193,7 +193,7 @@ internal static class ScriptCommands
             return;
 
         context.Scripts.Cache.Pin(script);
-        context.Common?.Changed(CommonKind.Script, sha);
+        context.SharedItemObserver?.OnItemChanged(SharedItemKind.Script, sha);
         context.Reply.BulkString(Encoding.ASCII.GetBytes(sha));
     }
 
@@ -213,7 +213,7 @@ internal static class ScriptCommands
         }
 
         context.Scripts.Cache.Clear();
-        context.Common?.OnScriptsFlushed();
+        context.SharedItemObserver?.OnScriptsFlushed();
         context.Reply.Ok();
     }
 

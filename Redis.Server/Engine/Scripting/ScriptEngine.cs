@@ -29,13 +29,13 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _startLibrary;
     private readonly int _startFunction;
     private readonly int _startPart;
-    private readonly int _make;
-    private readonly int _makePortable;
+    private readonly int _instantiate;
+    private readonly int _instantiatePortable;
     private readonly int _usePortable;
-    private readonly int _useDetails;
+    private readonly int _useRedis88Details;
     private readonly int[] _versionTables;
     private readonly int[] _globals;
-    private readonly int[] _servers;
+    private readonly int[] _serverAliases;
     private readonly int _os;
     private string _version = "";
     private readonly List<RegisteredFunction> _registered = [];
@@ -44,12 +44,12 @@ internal sealed class ScriptEngine : IDisposable
     // because it may run before and after the group version is raised.
     private readonly Dictionary<int, int> _portableVariants = [];
 
-    public ScriptEngine(CommandContext context, ScriptMonitor watch, Action<int, string> log)
+    public ScriptEngine(CommandContext context, ScriptMonitor monitor, Action<int, string> log)
     {
         _context = context;
-        _monitor = watch;
-        _machine.OnPoll = watch.OnPoll;
-        _machine.OnPause = watch.OnPause;
+        _monitor = monitor;
+        _machine.OnPoll = monitor.OnPoll;
+        _machine.OnPause = monitor.OnPause;
         _redis = new RedisLibrary(_machine, context, log);
         _json = new JsonLibrary(_machine);
         _math = new MathLibrary(() => context.Random);
@@ -64,12 +64,12 @@ internal sealed class ScriptEngine : IDisposable
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         int prepareDetails = lua.CreateReference();
         int preparePortable = lua.CreateReference();
-        _servers = [lua.CreateReference(), lua.CreateReference(), lua.CreateReference()];
+        _serverAliases = [lua.CreateReference(), lua.CreateReference(), lua.CreateReference()];
         int libraryGlobals = lua.CreateReference();
         _versionTables = [lua.CreateReference(), lua.CreateReference(), lua.CreateReference()];
         _globals = [libraryGlobals, lua.CreateReference(), lua.CreateReference()];
         _os = lua.CreateReference();
-        _make = lua.CreateReference();
+        _instantiate = lua.CreateReference();
         _startPart = lua.CreateReference();
         _startFunction = lua.CreateReference();
         _startLibrary = lua.CreateReference();
@@ -84,14 +84,14 @@ internal sealed class ScriptEngine : IDisposable
         Add(lua, MathLibrary.PortableFunctions);
         if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
-        _makePortable = lua.CreateReference();
+        _instantiatePortable = lua.CreateReference();
         _usePortable = lua.CreateReference();
         lua.PushReference(prepareDetails);
         _machine.PushFunction(lua, _json.DecodeArrayWithMetatable);
         if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         _json.Options.ArrayMetatable = lua.CreateReference();
-        _useDetails = lua.CreateReference();
+        _useRedis88Details = lua.CreateReference();
         _machine.Reset();
         _machine.CompleteSetup();
     }
@@ -168,7 +168,7 @@ internal sealed class ScriptEngine : IDisposable
         LuaThread lua = _machine.Script;
         _registered.Clear();
         PushEntryPoint(_startLibrary, library);
-        Begin(new ScriptRun(IsReadOnly: true, RefusesOom: false));
+        Begin(new ScriptRun(IsReadOnly: true, IsOverMaxMemory: false));
         if (!isRequested)
             SetRedisVersion(RedisVersion.Text); // a snapshot may carry a newer group version than the current one
 
@@ -206,7 +206,7 @@ internal sealed class ScriptEngine : IDisposable
 
         bool hasDetails = _context.Version >= GroupVersion.Redis88Details;
         if (_json.Options.SupportsArrayMetatable != hasDetails)
-            _json.Options.SupportsArrayMetatable = Switch(_useDetails, hasDetails);
+            _json.Options.SupportsArrayMetatable = Switch(_useRedis88Details, hasDetails);
 
         lua.PushReference(entryPoint);
         lua.PushReference(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
@@ -224,7 +224,7 @@ internal sealed class ScriptEngine : IDisposable
 
     private void Begin(ScriptRun run)
     {
-        SetRedisVersion(RedisVersion.InScripts(_context.Version));
+        SetRedisVersion(RedisVersion.ForScripts(_context.Version));
         _machine.Begin();
         // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only once all members
         // enforce the limit.
@@ -258,7 +258,7 @@ internal sealed class ScriptEngine : IDisposable
             if (i > 0) // "os" is not available while a library loads
                 SetGlobal(lua, _globals[i], "os"u8, RedisVersion.IsPast70(version) ? _os : null);
 
-            SetGlobal(lua, _globals[i], "server"u8, RedisVersion.IsPast70(version) ? _servers[i] : null);
+            SetGlobal(lua, _globals[i], "server"u8, RedisVersion.IsPast70(version) ? _serverAliases[i] : null);
         }
 
         _version = version;
@@ -404,7 +404,7 @@ internal sealed class ScriptEngine : IDisposable
 
         int loaded = lua.CreateReference();
         LuaThread script = _machine.Script;
-        script.PushReference(isPortable ? _makePortable : _make);
+        script.PushReference(isPortable ? _instantiatePortable : _instantiate);
         script.PushReference(loaded);
         LuaOutcome outcome = _machine.Run(1, SetupInstructions, long.MaxValue);
         int? made = outcome == LuaOutcome.Returned ? script.CreateReference() : null;
@@ -503,7 +503,7 @@ internal sealed class ScriptEngine : IDisposable
         return 1;
     }
 
-    private int Spend(LuaThread lua)
+    private int ChargeInstructions(LuaThread lua)
     {
         _machine.Charge(lua, (long)lua.Number(1));
         return 0;
@@ -514,7 +514,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         lua.NewTable();
         Add(lua, [.. new StringLibrary(_machine).Functions, .. _math.Functions, .. _redis.Functions, ("load", LoadText),
-            ("registered", Register), ("fix", FixMessage), ("where", Where), ("spend", Spend), ("clock", Clock),
+            ("registered", Register), ("fix", FixMessage), ("where", Where), ("spend", ChargeInstructions), ("clock", Clock),
             ("box", Box)]);
         AddTable(lua, "struct"u8, new StructLibrary(_machine, _math).Functions);
         lua.Pop();

@@ -11,8 +11,8 @@ internal static partial class ScriptErrors
 {
     /// <summary>Returns the message that Lua 5.1 would have raised.</summary>
     /// <param name="message">The message as Lua 5.4 raised it.</param>
-    /// <param name="place">The script location that replaces a location inside the prelude.</param>
-    public static string ToLua51Message(string message, LuaLocation? place)
+    /// <param name="scriptLocation">The script location that replaces a location inside the prelude.</param>
+    public static string ToLua51Message(string message, LuaLocation? scriptLocation)
     {
         Match preludeMatch = PreludeLocation().Match(message);
         bool isInPrelude = preludeMatch.Success;
@@ -21,11 +21,11 @@ internal static partial class ScriptErrors
             // The error was raised inside the prelude. Lua 5.1 implements these functions in C, so there they have no
             // source location, and an argument error reports the location of the calling script.
             message = message[preludeMatch.Length..];
-            if (!message.StartsWith("attempt to ", StringComparison.Ordinal) && place is { } script)
+            if (!message.StartsWith("attempt to ", StringComparison.Ordinal) && scriptLocation is { } script)
                 message = $"{script.ShortSource}:{script.Line}: {message}";
         }
 
-        message = WithName().Replace(message, match =>
+        message = ErrorWithVariableName().Replace(message, match =>
         {
             if (isInPrelude)
             // Hide the names of the prelude's variables.
@@ -39,20 +39,20 @@ internal static partial class ScriptErrors
                 ? $"{problem}a {match.Groups["type"].Value} value"
                 : $"{problem}{match.Groups["kind"].Value} '{name}' (a {match.Groups["type"].Value} value)";
         });
-        message = ForBound().Replace(message, match => $"'for' {match.Groups[1].Value} must be a number");
+        message = ForLoopBoundError().Replace(message, match => $"'for' {match.Groups[1].Value} must be a number");
         message = message.Replace("to 'for iterator'", "to '(for generator)'", StringComparison.Ordinal);
         return QualifiedName().Replace(message, "to '$1'");
     }
 
     /// <summary>Matches messages such as "attempt to call a nil value (global 'f')".</summary>
     [GeneratedRegex(@"attempt to (?<what>call|index|perform arithmetic on|get length of|concatenate) a (?<type>\w+) value \((?<kind>global|local|upvalue|field|method|constant|for iterator) '(?<name>[^']*)'\)")]
-    private static partial Regex WithName();
+    private static partial Regex ErrorWithVariableName();
 
     [GeneratedRegex(@"^redis:\d+: ")]
     private static partial Regex PreludeLocation();
 
     [GeneratedRegex(@"'?bad '?for' (initial value|limit|step) \(number expected, got \w+( \w+)?\)")]
-    private static partial Regex ForBound();
+    private static partial Regex ForLoopBoundError();
 
     [GeneratedRegex(@"to '(?:string|table|math|coroutine)\.(\w+)'")]
     private static partial Regex QualifiedName();

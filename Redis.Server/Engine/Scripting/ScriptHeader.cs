@@ -12,7 +12,7 @@ namespace Redis.Server.Engine.Scripting;
 /// </param>
 internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, int CodeStart)
 {
-    private static readonly (string Name, ScriptFlags Flag)[] Names =
+    private static readonly (string Name, ScriptFlags Flag)[] FlagNames =
     [
         ("no-writes", ScriptFlags.NoWrites), ("allow-oom", ScriptFlags.AllowOom),
         ("allow-stale", ScriptFlags.AllowStale),
@@ -83,7 +83,7 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
 
     /// <summary>Returns the flag names as FUNCTION LIST reports them.</summary>
     public static IEnumerable<string> NamesOf(ScriptFlags flags) =>
-        Names.Where(row => (flags & row.Flag) != 0).Select(row => row.Name);
+        FlagNames.Where(row => (flags & row.Flag) != 0).Select(row => row.Name);
 
     /// <summary>Parses flag names. Returns the first unknown name, or null if all are valid.</summary>
     public static string? ParseFlags(IEnumerable<string> names, out ScriptFlags flags)
@@ -91,7 +91,7 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
         flags = ScriptFlags.None;
         foreach (string name in names)
         {
-            ScriptFlags flag = Names.FirstOrDefault(row => row.Name == name).Flag;
+            ScriptFlags flag = FlagNames.FirstOrDefault(row => row.Name == name).Flag;
             if (flag == ScriptFlags.None)
                 return name;
             flags |= flag;

@@ -177,7 +177,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     }
 
     /// <summary>Writes the running_script field of FUNCTION STATS.</summary>
-    public void WriteRunning(RespWriter reply)
+    public void WriteRunningScript(RespWriter reply)
     {
         if (_name is null)
         {

@@ -105,7 +105,7 @@ internal sealed class BlockedClients
     public int SecondKeyWriters => _secondKeyWriters;
 
     /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>
-    public IEnumerable<BlockedClient> InOrderOfArrival => _byId.Values;
+    public IEnumerable<BlockedClient> InArrivalOrder => _byId.Values;
 
     /// <summary>The earliest timeout of any waiter, or long.MaxValue if there is none.</summary>
     public long EarliestDeadline => _byDeadline.Count == 0 ? long.MaxValue : _byDeadline.Min.Deadline;

@@ -7,29 +7,29 @@ namespace Redis.Server.Engine;
 internal sealed class Databases
 {
     // Sorted by number. Copy-on-write, because other threads read it.
-    private volatile Keyspace[] _used;
+    private volatile Keyspace[] _keyspaces;
     private readonly EarliestExpiryTree _expiryTree = new();
 
     // The databases that the current entry has modified, so that EndEntry need not visit the others.
-    private readonly List<Keyspace> _changed = [];
+    private readonly List<Keyspace> _modifiedKeyspaces = [];
     private long _usedMemory;
     private long _now;
 
     public Databases()
     {
-        _used = [new Keyspace(this, 0)];
-        UpdateTotals(_used[0]);
+        _keyspaces = [new Keyspace(this, 0)];
+        UpdateTotals(_keyspaces[0]);
     }
 
     /// <summary>The databases that have been created, sorted by number.</summary>
-    public ReadOnlySpan<Keyspace> Used => _used;
+    public ReadOnlySpan<Keyspace> Used => _keyspaces;
 
     /// <summary>Gets or creates a database. Only on the apply thread, except for database 0.</summary>
     public Keyspace this[int number]
     {
         get
         {
-            Keyspace[] used = _used;
+            Keyspace[] used = _keyspaces;
             int index = Math.Min(number, used.Length - 1);
             if (used[index].Number == number)
                 return used[index]; // fast path: databases are usually numbered without gaps
@@ -37,9 +37,9 @@ internal sealed class Databases
             if (index < used.Length && used[index].Number == number)
                 return used[index];
             Keyspace added = new(this, number);
-            _used = [.. used[..index], added, .. used[index..]];
-            for (int i = index; i < _used.Length; i++)
-                _used[i].Position = i;
+            _keyspaces = [.. used[..index], added, .. used[index..]];
+            for (int i = index; i < _keyspaces.Length; i++)
+                _keyspaces[i].Position = i;
             _expiryTree.Insert(index);
             UpdateTotals(added);
             return added;
@@ -47,7 +47,7 @@ internal sealed class Databases
     }
 
     /// <summary>Whether a database contains any keys. Callable from any thread.</summary>
-    public bool HasKeysIn(long number) => Array.Exists(_used, used => used.Number == number && used.Count > 0);
+    public bool HasKeysIn(long number) => Array.Exists(_keyspaces, used => used.Number == number && used.Count > 0);
 
     /// <summary>Cluster time in milliseconds since the Unix epoch: the time of the last entry applied.</summary>
     public long Now
@@ -57,7 +57,7 @@ internal sealed class Databases
         {
             _now = value;
             ExpiryCutoff = value;
-            AccessSeconds = SecondsOf(value);
+            AccessSeconds = ToAccessSeconds(value);
         }
     }
 
@@ -83,7 +83,7 @@ internal sealed class Databases
         set
         {
             field = value;
-            AccessSeconds = SecondsOf(Math.Max(Now, value));
+            AccessSeconds = ToAccessSeconds(Math.Max(Now, value));
         }
     }
 
@@ -91,7 +91,7 @@ internal sealed class Databases
     public int AccessSeconds { get; private set; }
 
     /// <summary>A time in the form of <see cref="AccessSeconds"/>.</summary>
-    public static int SecondsOf(long time) => (int)(time / 1000) & 0xFFFFFF;
+    public static int ToAccessSeconds(long time) => (int)(time / 1000) & 0xFFFFFF;
 
     /// <summary>CLIENT NO-TOUCH: the running command does not change when keys were last used.</summary>
     public bool IsNoTouch { get; set; }
@@ -129,7 +129,7 @@ internal sealed class Databases
     /// <summary>
     /// The long strings that the digest in progress has yet to hash; null if no digest is in progress.
     /// </summary>
-    public FrozenStrings? DigestedStrings { get; set; }
+    public FrozenStrings? FrozenDigestStrings { get; set; }
 
     /// <summary>The number of clients on this node that watch keys.</summary>
     public int Watchers { get; private set; }
@@ -177,7 +177,7 @@ internal sealed class Databases
     {
         get
         {
-            foreach (Keyspace keyspace in _changed)
+            foreach (Keyspace keyspace in _modifiedKeyspaces)
                 _expiryTree.Set(keyspace.Position, keyspace.EarliestExpiry);
             return Math.Min(_expiryTree.Earliest, StoredReplies.EarliestExpiry);
         }
@@ -187,7 +187,7 @@ internal sealed class Databases
     public void ResetStatistics()
     {
         LazilyFreed = 0;
-        foreach (Keyspace keyspace in _used)
+        foreach (Keyspace keyspace in _keyspaces)
             keyspace.ResetStatistics();
     }
 
@@ -214,8 +214,8 @@ internal sealed class Databases
             return;
         while (budget > 0 && _expiryTree.FirstBefore(Now) is >= 0 and int index)
         {
-            budget -= _used[index].RemoveExpired(budget);
-            _expiryTree.Set(index, _used[index].EarliestExpiry);
+            budget -= _keyspaces[index].RemoveExpired(budget);
+            _expiryTree.Set(index, _keyspaces[index].EarliestExpiry);
         }
     }
 
@@ -223,28 +223,28 @@ internal sealed class Databases
     /// Registers a database for the next <see cref="EndEntry"/>. Called on the database's first modification in a log
     /// entry.
     /// </summary>
-    public void MarkModified(Keyspace keyspace) => _changed.Add(keyspace);
+    public void MarkModified(Keyspace keyspace) => _modifiedKeyspaces.Add(keyspace);
 
     /// <summary>
     /// Finishes applying a log entry: packs the values that it modified and updates the memory total.
     /// </summary>
     public void EndEntry()
     {
-        foreach (Keyspace keyspace in _changed)
+        foreach (Keyspace keyspace in _modifiedKeyspaces)
             keyspace.RepackModified();
-        foreach (Keyspace keyspace in _changed)
+        foreach (Keyspace keyspace in _modifiedKeyspaces)
         {
             keyspace.EndEntry();
             UpdateTotals(keyspace);
         }
 
-        _changed.Clear();
+        _modifiedKeyspaces.Clear();
     }
 
     /// <summary>
     /// Whether <see cref="Defragment"/> could reclaim fragmented memory. May be read from any thread.
     /// </summary>
-    public bool IsFragmented => Array.Exists(_used, static keyspace => keyspace.IsFragmented);
+    public bool IsFragmented => Array.Exists(_keyspaces, static keyspace => keyspace.IsFragmented);
 
     /// <summary>
     /// Defragments for a fraction of a millisecond. Each applied log entry also defragments a little, so this call is
@@ -254,7 +254,7 @@ internal sealed class Databases
     {
         const int bytes = 64 * 1024;
         EndEntry(); // a node-local command may have modified a value
-        if (Array.Find(_used, static keyspace => keyspace.IsFragmented) is { } keyspace)
+        if (Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented) is { } keyspace)
             keyspace.Defragment(bytes);
     }
 
@@ -264,7 +264,7 @@ internal sealed class Databases
     /// <summary>Removes all keys of all databases (FLUSHALL).</summary>
     public void Flush()
     {
-        foreach (Keyspace keyspace in _used)
+        foreach (Keyspace keyspace in _keyspaces)
             keyspace.FlushSilently();
         Observer?.OnFlushed();
     }
@@ -275,9 +275,9 @@ internal sealed class Databases
     /// </summary>
     public void ReplaceWith(Databases loaded)
     {
-        foreach (Keyspace keyspace in loaded._used)
+        foreach (Keyspace keyspace in loaded._keyspaces)
             _ = this[keyspace.Number];
-        foreach (Keyspace keyspace in _used)
+        foreach (Keyspace keyspace in _keyspaces)
         {
             keyspace.ReplaceWith(loaded[keyspace.Number]);
             UpdateTotals(keyspace);
@@ -301,7 +301,7 @@ internal sealed class Databases
     /// </summary>
     public void InvalidateWatches()
     {
-        foreach (Keyspace keyspace in _used)
+        foreach (Keyspace keyspace in _keyspaces)
             keyspace.InvalidateWatches();
     }
 
@@ -321,14 +321,14 @@ internal sealed class Databases
         if (FrozenStrings != strings)
             return;
         FrozenStrings = null;
-        foreach (Keyspace keyspace in _used)
+        foreach (Keyspace keyspace in _keyspaces)
             keyspace.EndSnapshot();
     }
 
     /// <summary>Returns a database's index in the array, or the index at which to insert it.</summary>
     private int IndexOf(int number)
     {
-        Keyspace[] used = _used;
+        Keyspace[] used = _keyspaces;
         (int low, int high) = (0, used.Length);
         while (low < high)
         {
@@ -349,5 +349,5 @@ internal sealed class Databases
     private IReadOnlyList<IKeyspaceObserver> Observers =>
         Observer is KeyspaceObservers several ? several.Observers : Observer is { } one ? [one] : [];
 
-    private long Sum(Func<Keyspace, long> selector) => _used.Sum(selector);
+    private long Sum(Func<Keyspace, long> selector) => _keyspaces.Sum(selector);
 }

@@ -16,12 +16,12 @@ namespace Redis.Server.Engine;
 internal sealed class DigestView
 {
     // A collection of more bytes than this is frozen and hashed piece by piece.
-    private const int LargeValue = 64 * 1024;
+    private const int LargeValueBytes = 64 * 1024;
 
     private readonly Databases _databases;
     private readonly long _now;
     private readonly Queue<DigestSection> _sections = new();
-    private readonly Queue<IEnumerator<int>> _parts = new();
+    private readonly Queue<IEnumerator<int>> _pendingWork = new();
     private readonly FrozenStrings _strings = new();
     private Digest _sum;
 
@@ -32,9 +32,9 @@ internal sealed class DigestView
     public DigestView(Databases databases, IEnumerable<ISnapshotPart> parts, long now)
     {
         (_databases, _now) = (databases, now);
-        AddParts(parts);
-        _parts.Enqueue(AddAnswers(databases.StoredReplies.Blocks()));
-        databases.DigestedStrings = _strings;
+        AddSnapshotParts(parts);
+        _pendingWork.Enqueue(AddStoredReplies(databases.StoredReplies.Blocks()));
+        databases.FrozenDigestStrings = _strings;
         foreach (Keyspace keyspace in databases.Used)
             _sections.Enqueue(keyspace.BeginDigest(this));
     }
@@ -47,12 +47,12 @@ internal sealed class DigestView
     {
         for (long left = budget; left > 0;)
         {
-            if (_parts.TryPeek(out IEnumerator<int>? part))
+            if (_pendingWork.TryPeek(out IEnumerator<int>? part))
             {
                 if (part.MoveNext())
                     left -= Digest.ItemCost + (long)part.Current;
                 else
-                    _parts.Dequeue().Dispose();
+                    _pendingWork.Dequeue().Dispose();
             }
             else if (!_sections.TryPeek(out DigestSection? section))
             {
@@ -74,7 +74,7 @@ internal sealed class DigestView
     /// <summary>Ends copy-on-write.</summary>
     public void End()
     {
-        _databases.DigestedStrings = null;
+        _databases.FrozenDigestStrings = null;
         foreach (Keyspace keyspace in _databases.Used)
             keyspace.EndDigest();
     }
@@ -93,11 +93,11 @@ internal sealed class DigestView
         if (outOfLine.FreezeString() is { } text)
         {
             _strings.Add(text);
-            _parts.Enqueue(AddString(key, text));
+            _pendingWork.Enqueue(AddString(key, text));
         }
-        else if (outOfLine.Object is { MemoryBytes: > LargeValue } large)
+        else if (outOfLine.Object is { MemoryBytes: > LargeValueBytes } large)
         {
-            _parts.Enqueue(AddCollection(key, large.Freeze()));
+            _pendingWork.Enqueue(AddCollection(key, large.Freeze()));
         }
         else
         {
@@ -125,7 +125,7 @@ internal sealed class DigestView
     /// Queues the state other than keys, as the name-value fields that a snapshot would store. The order of the fields
     /// is ignored, because nodes list their cached scripts in different orders.
     /// </summary>
-    private void AddParts(IEnumerable<ISnapshotPart> parts)
+    private void AddSnapshotParts(IEnumerable<ISnapshotPart> parts)
     {
         RdbExtras extras = [];
         foreach (ISnapshotPart part in parts)
@@ -134,7 +134,7 @@ internal sealed class DigestView
         foreach (byte[] library in extras.Functions)
             extras.Add("function", library);
 
-        _parts.Enqueue(AddFields(extras));
+        _pendingWork.Enqueue(AddFields(extras));
     }
 
     private IEnumerator<int> AddFields(RdbExtras extras)
@@ -149,12 +149,12 @@ internal sealed class DigestView
         }
     }
 
-    private IEnumerator<int> AddAnswers(Queue<ReadOnlyMemory<byte>> blocks)
+    private IEnumerator<int> AddStoredReplies(Queue<ReadOnlyMemory<byte>> blocks)
     {
         while (blocks.TryDequeue(out ReadOnlyMemory<byte> records))
         {
             for (int length; !records.IsEmpty; records = records[length..])
-                yield return length = AddAnswer(records.Span);
+                yield return length = AddStoredReply(records.Span);
         }
     }
 
@@ -162,9 +162,9 @@ internal sealed class DigestView
     /// Hashes the first stored reply in the buffer and returns its length. Its expiry time is left out, because
     /// <see cref="StoredReplies.ExpireBy"/> changes it in place.
     /// </summary>
-    private int AddAnswer(ReadOnlySpan<byte> records)
+    private int AddStoredReply(ReadOnlySpan<byte> records)
     {
-        StoredReply stored = StoredReplies.First(records);
+        StoredReply stored = StoredReplies.ReadFirst(records);
         if (stored.ExpiresAt > _now)
         {
             Digest one = default;

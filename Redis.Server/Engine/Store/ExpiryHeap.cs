@@ -29,7 +29,7 @@ internal sealed class ExpiryHeap
     public long EarliestTime => Count == 0 ? long.MaxValue : _items[0].At;
 
     /// <summary>The index of the key that expires first.</summary>
-    public int EarliestEntry => _items[0].Entry;
+    public int EarliestKeyIndex => _items[0].Entry;
 
     /// <summary>The mean remaining time to live at <paramref name="now"/> (INFO's avg_ttl).</summary>
     public double AverageTtl(long now)
@@ -86,7 +86,7 @@ internal sealed class ExpiryHeap
     private void Sift(int slot, Item item)
     {
         int start = slot;
-        while (slot > 0 && Before(item, _items[(slot - 1) / Arity]))
+        while (slot > 0 && ExpiresBefore(item, _items[(slot - 1) / Arity]))
         {
             Place(slot, _items[(slot - 1) / Arity]);
             slot = (slot - 1) / Arity;
@@ -94,7 +94,7 @@ internal sealed class ExpiryHeap
 
         if (slot == start)
         {
-            while (TrySmallestChild(slot, out int child) && Before(_items[child], item))
+            while (TrySmallestChild(slot, out int child) && ExpiresBefore(_items[child], item))
             {
                 Place(slot, _items[child]);
                 slot = child;
@@ -112,7 +112,7 @@ internal sealed class ExpiryHeap
         int end = Math.Min(child + Arity, Count);
         for (int other = child + 1; other < end; other++)
         {
-            if (Before(_items[other], _items[child]))
+            if (ExpiresBefore(_items[other], _items[child]))
                 child = other;
         }
 
@@ -125,7 +125,7 @@ internal sealed class ExpiryHeap
         _keys.EntryAt(item.Entry).ExpirySlot = slot + 1;
     }
 
-    private bool Before(Item left, Item right) =>
+    private bool ExpiresBefore(Item left, Item right) =>
         left.At != right.At
             ? left.At < right.At
             : _keys.KeyAt(left.Entry).SequenceCompareTo(_keys.KeyAt(right.Entry)) < 0;

@@ -21,7 +21,7 @@ internal sealed class FrozenStrings
     {
         foreach (FrozenString frozen in _strings)
         {
-            if (frozen.IsIn(buffer))
+            if (frozen.SharesBuffer(buffer))
                 frozen.Save(start, count);
         }
     }

@@ -32,10 +32,10 @@ internal abstract class HashTable<TItem>
     private int[] _buckets = new int[MinBuckets];
 
     // During a rehash, the new bucket array; otherwise null.
-    private int[]? _target;
+    private int[]? _newBuckets;
 
     // During a rehash, the number of old buckets whose entries have moved to the new array.
-    private int _migrated;
+    private int _migratedBuckets;
 
     // Marks the chunks that are shared with a frozen copy (see ShareWith). Such a chunk is cloned before one of its
     // items changes. Entry.Next may change without cloning, because the frozen copy never reads it.
@@ -66,7 +66,7 @@ internal abstract class HashTable<TItem>
             // Only the first chunk starts small.
             long entries = count == 1 ? chunks[0]?.Length ?? 0 : (long)count * ChunkSize;
             return OverheadBytes + entries * Unsafe.SizeOf<Entry>() + (8L * chunks.Length) + ((long)count * ArrayHeader)
-                + 4L * (_buckets.Length + (_target?.Length ?? 0));
+                + 4L * (_buckets.Length + (_newBuckets?.Length ?? 0));
         }
     }
 
@@ -74,7 +74,7 @@ internal abstract class HashTable<TItem>
     public static int BytesPerEntry => Unsafe.SizeOf<Entry>() + 6;
 
     /// <summary>Whether an incremental rehash is in progress.</summary>
-    public bool IsRehashing => _target != null;
+    public bool IsRehashing => _newBuckets != null;
 
     /// <summary>Whether a frozen copy may still read the values, which then must not be modified in place.</summary>
     public bool IsShared => _isShared != null;
@@ -138,7 +138,7 @@ internal abstract class HashTable<TItem>
         int needed = (last >> ChunkBits) + 2;
         if (_chunkCount > needed)
             RemoveLastChunk();
-        if (_target == null && _buckets.Length > MinBuckets && Count < _buckets.Length / 8)
+        if (_newBuckets == null && _buckets.Length > MinBuckets && Count < _buckets.Length / 8)
             StartRehash(Math.Max(MinBuckets, (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, 1))));
         RehashStep();
     }
@@ -151,8 +151,8 @@ internal abstract class HashTable<TItem>
         _chunks = new Entry[old.Length][];
         for (int i = 0; i < _chunkCount; i++)
             _chunks[i] = new Entry[old[i].Length];
-        _buckets = new int[_target?.Length ?? _buckets.Length];
-        _target = null;
+        _buckets = new int[_newBuckets?.Length ?? _buckets.Length];
+        _newBuckets = null;
         for (int i = 0; i < count; i++)
             At(indexes[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
         // Rebuild the bucket chains as if the entries had been added in their new order.
@@ -168,7 +168,7 @@ internal abstract class HashTable<TItem>
     /// <summary>Presizes the buckets of an empty table, to avoid rehashing while it is filled.</summary>
     public void Reserve(int count)
     {
-        if (Count == 0 && _target == null && count > _buckets.Length)
+        if (Count == 0 && _newBuckets == null && count > _buckets.Length)
             _buckets = new int[(int)Math.Min(BitOperations.RoundUpToPowerOf2((uint)count), 1 << 30)];
     }
 
@@ -178,9 +178,9 @@ internal abstract class HashTable<TItem>
         _chunks = [];
         _chunkCount = 0;
         _buckets = new int[MinBuckets];
-        _target = null;
+        _newBuckets = null;
         _isShared = null;
-        _migrated = 0;
+        _migratedBuckets = 0;
         Count = 0;
     }
 
@@ -196,8 +196,8 @@ internal abstract class HashTable<TItem>
         ulong mask = BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets)) - 1;
         int first = found.Count;
         Collect(_buckets, cursor & mask, mask, found);
-        if (_target != null)
-            Collect(_target, cursor & mask, mask, found);
+        if (_newBuckets != null)
+            Collect(_newBuckets, cursor & mask, mask, found);
         found.Sort(first, found.Count - first, null);
         return Reverse(Reverse(cursor | ~mask) + 1);
     }
@@ -206,14 +206,14 @@ internal abstract class HashTable<TItem>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
         int[] small = _buckets, large = _buckets;
-        if (_target != null)
+        if (_newBuckets != null)
         {
-            small = _target.Length < _buckets.Length ? _target : _buckets;
-            large = _target.Length < _buckets.Length ? _buckets : _target;
+            small = _newBuckets.Length < _buckets.Length ? _newBuckets : _buckets;
+            large = _newBuckets.Length < _buckets.Length ? _buckets : _newBuckets;
         }
 
         ulong smallMask = (ulong)small.Length - 1, largeMask = (ulong)large.Length - 1;
-        if (_target != null)
+        if (_newBuckets != null)
             Collect(small, cursor & smallMask, found);
         do
         {
@@ -236,15 +236,15 @@ internal abstract class HashTable<TItem>
     protected ref int Bucket(uint hash)
     {
         int old = (int)(hash & (uint)(_buckets.Length - 1));
-        if (_target == null || old >= _migrated)
+        if (_newBuckets == null || old >= _migratedBuckets)
             return ref _buckets[old];
-        return ref _target[hash & (uint)(_target.Length - 1)];
+        return ref _newBuckets[hash & (uint)(_newBuckets.Length - 1)];
     }
 
     /// <summary>Adds an item whose key is not in the table, and returns its index.</summary>
     protected int Add(in TItem item, uint hash)
     {
-        if (_target == null && Count >= _buckets.Length && _buckets.Length < 1 << 30)
+        if (_newBuckets == null && Count >= _buckets.Length && _buckets.Length < 1 << 30)
             StartRehash(_buckets.Length * 2);
         RehashStep();
         int index = Count;
@@ -340,35 +340,35 @@ internal abstract class HashTable<TItem>
 
     private void StartRehash(int size)
     {
-        _target = new int[size];
-        _migrated = 0;
+        _newBuckets = new int[size];
+        _migratedBuckets = 0;
     }
 
     private void RehashStep()
     {
-        if (_target == null)
+        if (_newBuckets == null)
             return;
         // Shrinking takes larger steps, because the buckets are mostly empty. Also, only adds and removals advance a
         // rehash, and a table that has just been emptied may see few of them.
-        int step = _target.Length > _buckets.Length ? GrowingStep : ShrinkingStep;
-        int end = Math.Min(_migrated + step, _buckets.Length);
-        while (_migrated < end)
+        int step = _newBuckets.Length > _buckets.Length ? GrowingStep : ShrinkingStep;
+        int end = Math.Min(_migratedBuckets + step, _buckets.Length);
+        while (_migratedBuckets < end)
         {
-            int link = _buckets[_migrated];
+            int link = _buckets[_migratedBuckets];
             while (link != 0)
             {
                 ref Entry entry = ref At(link - 1);
-                ref int bucket = ref _target[entry.Hash & (uint)(_target.Length - 1)];
+                ref int bucket = ref _newBuckets[entry.Hash & (uint)(_newBuckets.Length - 1)];
                 (link, entry.Next, bucket) = (entry.Next, bucket, link);
             }
 
-            _buckets[_migrated++] = 0;
+            _buckets[_migratedBuckets++] = 0;
         }
 
-        if (_migrated == _buckets.Length)
+        if (_migratedBuckets == _buckets.Length)
         {
-            _buckets = _target;
-            _target = null;
+            _buckets = _newBuckets;
+            _newBuckets = null;
         }
     }
 

@@ -139,15 +139,15 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>Sets the value at an index to a string, reusing the memory of the previous string if it fits.</summary>
-    public void SetString(int index, PackedValue form)
+    public void SetString(int index, PackedValue packed)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        if (form.FitsRecord && TrySetRecord(ref entry, form))
+        if (packed.FitsRecord && TrySetRecord(ref entry, packed))
             return;
-        if (entry.IsOutOfLine && _outOfLine[entry.OutOfLineIndex].Value.CanHold(form))
-            _outOfLine[entry.OutOfLineIndex].Value = _outOfLine[entry.OutOfLineIndex].Value.Overwrite(form);
+        if (entry.IsOutOfLine && _outOfLine[entry.OutOfLineIndex].Value.CanHold(packed))
+            _outOfLine[entry.OutOfLineIndex].Value = _outOfLine[entry.OutOfLineIndex].Value.Overwrite(packed);
         else
-            SetValue(index, RedisValue.FromPacked(form));
+            SetValue(index, RedisValue.FromPacked(packed));
     }
 
     public override void RemoveAt(int index)
@@ -159,7 +159,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             _records.Free(entry.Record);
         base.RemoveAt(index);
         if (index < Count && EntryAt(index) is { IsOutOfLine: true } moved)
-            _outOfLine[moved.OutOfLineIndex].Entry = index;
+            _outOfLine[moved.OutOfLineIndex].KeyIndex = index;
     }
 
     public override void Permute(ReadOnlySpan<int> indexes)
@@ -168,7 +168,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         for (int i = 0; i < Count; i++)
         {
             if (EntryAt(i) is { IsOutOfLine: true } entry)
-                _outOfLine[entry.OutOfLineIndex].Entry = i;
+                _outOfLine[entry.OutOfLineIndex].KeyIndex = i;
         }
     }
 
@@ -268,7 +268,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private ReadOnlySpan<byte> NameOf(in KeyEntry entry) =>
         entry.IsOutOfLine ? NameOf(in _outOfLine[entry.OutOfLineIndex]) : _records.NameAt(entry.Record);
 
-    private ReadOnlySpan<byte> NameOf(in OutOfLineValue apart) => apart.Name ?? _records.NameAt(apart.Record);
+    private ReadOnlySpan<byte> NameOf(in OutOfLineValue outOfLine) => outOfLine.Name ?? _records.NameAt(outOfLine.Record);
 
     private RedisValue ValueIn(uint record)
     {
@@ -298,20 +298,20 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// Stores a value in the key's record, or in a new record if the size differs. Returns false if no record can be
     /// allocated.
     /// </summary>
-    private bool TrySetRecord(ref KeyEntry entry, PackedValue form)
+    private bool TrySetRecord(ref KeyEntry entry, PackedValue packed)
     {
         uint former = entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Record : entry.Record;
         if (former != RecordArena.NullAddress)
         {
             RecordHeader header = _records.HeaderAt(former);
-            RecordHeader wanted = new(form.Kind, form.Tag, header.NameLength, form.Bytes.Length);
+            RecordHeader wanted = new(packed.Kind, packed.Tag, header.NameLength, packed.Bytes.Length);
             if (wanted.Units == header.Units)
             {
                 if (wanted.Bits != header.Bits)
                     _records.SetHeader(former, wanted);
                 Span<byte> value = _records.ValueAt(former);
-                if (!Unsafe.AreSame(in value.GetPinnableReference(), in form.Bytes.GetPinnableReference()))
-                    form.Bytes.CopyTo(value);
+                if (!Unsafe.AreSame(in value.GetPinnableReference(), in packed.Bytes.GetPinnableReference()))
+                    packed.Bytes.CopyTo(value);
                 if (entry.IsOutOfLine)
                 {
                     _outOfLine[entry.OutOfLineIndex].Record = RecordArena.NullAddress;
@@ -324,9 +324,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
 
         KeyEntry changed = entry;
-        if (!TryAddRecord(ref changed, NameOf(in entry), form.Kind, form.Tag, form.Bytes.Length))
+        if (!TryAddRecord(ref changed, NameOf(in entry), packed.Kind, packed.Tag, packed.Bytes.Length))
             return false;
-        form.Bytes.CopyTo(_records.ValueAt(changed.Record));
+        packed.Bytes.CopyTo(_records.ValueAt(changed.Record));
         if (entry.IsOutOfLine)
             RemoveOutOfLine(entry.OutOfLineIndex);
         else
@@ -338,7 +338,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private int AddOutOfLine(in RedisValue value, uint record, byte[]? name, int index)
     {
         int slot = _outOfLine.Add();
-        _outOfLine[slot] = new OutOfLineValue { Value = value, Record = record, Name = name, Entry = index };
+        _outOfLine[slot] = new OutOfLineValue { Value = value, Record = record, Name = name, KeyIndex = index };
         return slot;
     }
 
@@ -348,31 +348,31 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         MarkModified(entry.OutOfLineIndex);
     }
 
-    private void RemoveOutOfLine(int number)
+    private void RemoveOutOfLine(int slot)
     {
-        ref OutOfLineValue outOfLine = ref _outOfLine[number];
+        ref OutOfLineValue outOfLine = ref _outOfLine[slot];
         _outOfLineBytes -= outOfLine.Bytes;
         if (outOfLine.Record != RecordArena.NullAddress)
             _records.Free(outOfLine.Record);
-        _outOfLine.Remove(number);
+        _outOfLine.Remove(slot);
     }
 
-    private void MarkModified(int number)
+    private void MarkModified(int slot)
     {
-        if (_modified.Count == 0 || _modified[^1] != number)
-            _modified.Add(number);
+        if (_modified.Count == 0 || _modified[^1] != slot)
+            _modified.Add(slot);
     }
 
     /// <summary>
     /// Packs a modified value into a record if it is small enough; otherwise detaches it from its old record.
     /// </summary>
-    private void Repack(int number)
+    private void Repack(int slot)
     {
-        ref OutOfLineValue apart = ref _outOfLine[number];
-        if (apart.Entry < 0)
+        ref OutOfLineValue apart = ref _outOfLine[slot];
+        if (apart.KeyIndex < 0)
             return; // the value was removed or has already been repacked
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
-        if (apart.Value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref EntryAt(apart.Entry), form))
+        if (apart.Value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref EntryAt(apart.KeyIndex), form))
             return;
         apart.Value.Object?.DetachFromRecord();
         if (apart.Name is null)
@@ -385,10 +385,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         UpdateMemory(ref apart);
     }
 
-    private void UpdateMemory(ref OutOfLineValue apart)
+    private void UpdateMemory(ref OutOfLineValue outOfLine)
     {
-        long bytes = Unsafe.SizeOf<OutOfLineValue>() + HeapSize.Array(apart.Name!.Length) + apart.Value.MemoryBytes;
-        _outOfLineBytes += bytes - apart.Bytes;
-        apart.Bytes = bytes;
+        long bytes = Unsafe.SizeOf<OutOfLineValue>() + HeapSize.Array(outOfLine.Name!.Length) + outOfLine.Value.MemoryBytes;
+        _outOfLineBytes += bytes - outOfLine.Bytes;
+        outOfLine.Bytes = bytes;
     }
 }

@@ -17,7 +17,7 @@ internal sealed class Keyspace
     private SnapshotSection? _snapshot;
     private DigestSection? _digest;
     private WatchTable? _watched;
-    private long _accounted;
+    private long _reportedMemory;
     private bool _isModified;
 
     public Keyspace(Databases databases, int number)
@@ -132,23 +132,23 @@ internal sealed class Keyspace
     /// Like <see cref="FindForWrite(ReadOnlySpan{byte})"/>, and also returns the key's index for <see cref="Store"/>.
     /// The index is valid until a key is added or removed.
     /// </summary>
-    public RedisValue FindForWrite(ReadOnlySpan<byte> key, out int entry)
+    public RedisValue FindForWrite(ReadOnlySpan<byte> key, out int index)
     {
-        entry = _keys.IndexOf(key);
-        if (entry < 0)
+        index = _keys.IndexOf(key);
+        if (index < 0)
             return default;
-        ref KeyEntry found = ref _keys.EntryAt(entry);
-        if (AppearsAbsent(in found, entry))
+        ref KeyEntry found = ref _keys.EntryAt(index);
+        if (AppearsAbsent(in found, index))
         {
-            Expire(entry);
-            entry = -1;
+            Expire(index);
+            index = -1;
             return default;
         }
 
-        BeforeModify(entry);
+        BeforeModify(index);
         if (!_databases.IsNoTouch)
             found.AccessSeconds = _databases.AccessSeconds;
-        return _keys.ValueForWrite(entry);
+        return _keys.ValueForWrite(index);
     }
 
     /// <summary>
@@ -158,21 +158,21 @@ internal sealed class Keyspace
     public Span<byte> BufferForWrite(in RedisValue value, int start, int count)
     {
         _databases.FrozenStrings?.Save(value.Buffer, start, count);
-        _databases.DigestedStrings?.Save(value.Buffer, start, count);
+        _databases.FrozenDigestStrings?.Save(value.Buffer, start, count);
         return value.Buffer;
     }
 
     /// <summary>
     /// Replaces the value that <see cref="FindForWrite(ReadOnlySpan{byte}, out int)"/> found, keeping the key's expiry.
     /// </summary>
-    public void Store(int entry, RedisValue value) => _keys.SetValue(entry, value);
+    public void Store(int index, RedisValue value) => _keys.SetValue(index, value);
 
     /// <summary>
     /// Sets a key, replacing any value. Its expiry is removed unless <paramref name="keepExpiry"/> is true.
     /// </summary>
     public void Set(ReadOnlySpan<byte> key, RedisValue value, bool keepExpiry = false)
     {
-        int index = Prepare(key, value.Type, keepExpiry, out bool isNew);
+        int index = PrepareOverwrite(key, value.Type, keepExpiry, out bool isNew);
         Store(index, value);
         if (value.Object == null)
             return;
@@ -190,7 +190,7 @@ internal sealed class Keyspace
     public void SetString(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, bool keepExpiry = false)
     {
         PackedValue packed = PackedValue.FromString(value, stackalloc byte[PackedValue.MaxIntegerBytes]);
-        int index = Prepare(key, RedisType.String, keepExpiry, out _, packed.Bytes.Length);
+        int index = PrepareOverwrite(key, RedisType.String, keepExpiry, out _, packed.Bytes.Length);
         _keys.SetString(index, packed);
     }
 
@@ -255,7 +255,7 @@ internal sealed class Keyspace
         int expired = 0;
         while (expired < budget && _expiries.EarliestTime < _databases.Now)
         {
-            Expire(_expiries.EarliestEntry);
+            Expire(_expiries.EarliestKeyIndex);
             expired++;
         }
 
@@ -455,7 +455,7 @@ internal sealed class Keyspace
     {
         const int maxClockSkew = 24 * 60 * 60; // the access time may come from another node's faster clock
         ref KeyEntry entry = ref _keys.Find(key, out _);
-        int idle = Unsafe.IsNullRef(ref entry) ? 0 : (Databases.SecondsOf(now) - entry.AccessSeconds) & 0xFFFFFF;
+        int idle = Unsafe.IsNullRef(ref entry) ? 0 : (Databases.ToAccessSeconds(now) - entry.AccessSeconds) & 0xFFFFFF;
         return idle > 0xFFFFFF - maxClockSkew ? 0 : idle;
     }
 
@@ -497,8 +497,8 @@ internal sealed class Keyspace
     /// <summary>Returns the change in <see cref="UsedMemory"/> since the last call.</summary>
     public long TakeMemoryChange()
     {
-        long change = UsedMemory - _accounted;
-        _accounted += change;
+        long change = UsedMemory - _reportedMemory;
+        _reportedMemory += change;
         return change;
     }
 
@@ -565,7 +565,7 @@ internal sealed class Keyspace
     /// Finds or adds a key that is about to be overwritten, and returns its index. <paramref name="length"/> is the
     /// size of the new value, if known.
     /// </summary>
-    private int Prepare(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
+    private int PrepareOverwrite(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
     {
         int index = _keys.GetOrAdd(key, out bool existed, length);
         if (existed && AppearsAbsent(in _keys.EntryAt(index), index))
@@ -645,31 +645,31 @@ internal sealed class Keyspace
         return removed;
     }
 
-    private void Expire(int entry)
+    private void Expire(int index)
     {
-        ReadOnlySpan<byte> key = _keys.KeyAt(entry);
-        RemoveEntry(entry);
+        ReadOnlySpan<byte> key = _keys.KeyAt(index);
+        RemoveEntry(index);
         ExpiredKeys++;
         _watched?.OnExpired(key);
         _databases.Observer?.OnModified(key);
         _databases.Observer?.OnEvent(Number, EventClass.Expired, "expired"u8, key);
     }
 
-    private void RemoveEntry(int entry)
+    private void RemoveEntry(int index)
     {
         if (_fieldExpiries.Count > 0)
-            _fieldExpiries.Remove(_keys.KeyAt(entry));
+            _fieldExpiries.Remove(_keys.KeyAt(index));
         int last = _keys.Count - 1;
-        BeforeModify(entry);
+        BeforeModify(index);
         // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.
         BeforeModify(last);
-        if (_keys.EntryAt(entry).ExpirySlot != 0)
-            _expiries.Remove(entry);
-        _databases.Blocked.OnKeyDeleting(Number, _keys.KeyAt(entry), _keys.OutOfLineValueAt(entry));
-        Slots?.OnKeyRemoving(entry);
-        _keys.RemoveAt(entry);
-        if (entry != last && _keys.EntryAt(entry).ExpirySlot is > 0 and int slot)
-            _expiries.UpdateKeyIndex(slot, entry);
+        if (_keys.EntryAt(index).ExpirySlot != 0)
+            _expiries.Remove(index);
+        _databases.Blocked.OnKeyDeleting(Number, _keys.KeyAt(index), _keys.OutOfLineValueAt(index));
+        Slots?.OnKeyRemoving(index);
+        _keys.RemoveAt(index);
+        if (index != last && _keys.EntryAt(index).ExpirySlot is > 0 and int slot)
+            _expiries.UpdateKeyIndex(slot, index);
     }
 
     /// <summary>
@@ -677,12 +677,12 @@ internal sealed class Keyspace
     /// modified by the current log entry.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void BeforeModify(int entry)
+    private void BeforeModify(int index)
     {
         BeforeModify();
-        if (_snapshot != null && _keys.EntryAt(entry).SnapshotEpoch != SnapshotEpoch)
-            _snapshot.Save(entry);
-        _digest?.Add(entry);
+        if (_snapshot != null && _keys.EntryAt(index).SnapshotEpoch != SnapshotEpoch)
+            _snapshot.Save(index);
+        _digest?.Add(index);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -17,7 +17,7 @@ internal struct OutOfLineValue
     public uint Record;
 
     /// <summary>The key's index in the table, or -1 if this slot is free.</summary>
-    public int Entry;
+    public int KeyIndex;
 
     /// <summary>The bytes currently charged to the memory total for this value.</summary>
     public long Bytes;
@@ -52,9 +52,9 @@ internal sealed class OutOfLineValues
         return _count++;
     }
 
-    public void Remove(int number)
+    public void Remove(int slot)
     {
-        this[number] = new OutOfLineValue { Entry = -1, Record = (uint)_free };
-        _free = number;
+        this[slot] = new OutOfLineValue { KeyIndex = -1, Record = (uint)_free };
+        _free = slot;
     }
 }

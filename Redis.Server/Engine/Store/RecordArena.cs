@@ -29,11 +29,11 @@ internal sealed class RecordArena
     private const int MaxRetainedCapacity = 16 * 1024;
 
     private readonly int _maxBlocks;
-    private readonly uint[] _free = new uint[RecordHeader.MaxUnits + 1]; // free list heads, by size in units
+    private readonly uint[] _freeLists = new uint[RecordHeader.MaxUnits + 1]; // free list heads, by size in units
     private readonly ulong[] _hasFree = new ulong[(RecordHeader.MaxUnits / 64) + 1];
-    private readonly List<uint> _freed = new(8);
+    private readonly List<uint> _pendingFrees = new(8);
     private readonly Queue<int> _evacuating = new();
-    private readonly Stack<int> _vacant = new();
+    private readonly Stack<int> _unusedBlockIndexes = new();
     private byte[]?[] _blocks = [];
     private bool[] _isEvacuating = [];
     private int _blockCount;
@@ -44,11 +44,11 @@ internal sealed class RecordArena
     private long _freeUnits;
 
     /// <summary>Creates an empty arena.</summary>
-    /// <param name="mostBlocks">The maximum number of blocks. Addresses have 31 bits, which allows 16 GB.</param>
-    public RecordArena(int mostBlocks = 1 << (31 - BlockBits))
+    /// <param name="maxBlocks">The maximum number of blocks. Addresses have 31 bits, which allows 16 GB.</param>
+    public RecordArena(int maxBlocks = 1 << (31 - BlockBits))
     {
-        _maxBlocks = mostBlocks;
-        Array.Fill(_free, NullAddress);
+        _maxBlocks = maxBlocks;
+        Array.Fill(_freeLists, NullAddress);
     }
 
     /// <summary>The bytes used by records. May be read from any thread.</summary>
@@ -126,13 +126,13 @@ internal sealed class RecordArena
     public void Free(uint address)
     {
         UsedBytes -= HeaderAt(address).Units * Unit;
-        _freed.Add(address);
+        _pendingFrees.Add(address);
     }
 
     /// <summary>Makes the freed records available for reuse. No references to them may remain.</summary>
     public void Recycle()
     {
-        foreach (uint address in _freed)
+        foreach (uint address in _pendingFrees)
         {
             int units = HeaderAt(address).Units;
             SetHeader(address, RecordHeader.ForFreeRange(units));
@@ -140,9 +140,9 @@ internal sealed class RecordArena
                 Link(address, units);
         }
 
-        _freed.Clear();
-        if (_freed.Capacity > MaxRetainedCapacity)
-            _freed.TrimExcess();
+        _pendingFrees.Clear();
+        if (_pendingFrees.Capacity > MaxRetainedCapacity)
+            _pendingFrees.TrimExcess();
     }
 
     /// <summary>
@@ -160,7 +160,7 @@ internal sealed class RecordArena
             }
         }
 
-        Array.Fill(_free, NullAddress);
+        Array.Fill(_freeLists, NullAddress);
         Array.Clear(_hasFree);
         _freeUnits = 0;
         _evacuationCursor = 0;
@@ -187,7 +187,7 @@ internal sealed class RecordArena
             _evacuating.Dequeue();
             _blocks[block] = null;
             _isEvacuating[block] = false;
-            _vacant.Push(block);
+            _unusedBlockIndexes.Push(block);
             _units -= end;
             _evacuationCursor = 0;
         }
@@ -226,7 +226,7 @@ internal sealed class RecordArena
 
     private uint Allocate(int units)
     {
-        uint address = _free[units];
+        uint address = _freeLists[units];
         if (address != NullAddress)
         {
             Unlink(address, units);
@@ -249,7 +249,7 @@ internal sealed class RecordArena
     /// </summary>
     private bool TryOpenBlock(int units, ref uint address)
     {
-        bool isFull = _blockCount == _maxBlocks && _vacant.Count == 0;
+        bool isFull = _blockCount == _maxBlocks && _unusedBlockIndexes.Count == 0;
         if ((isFull || _freeUnits > _units / 8) && TrySplit(units, out address))
             return false;
         if (isFull)
@@ -258,7 +258,7 @@ internal sealed class RecordArena
         // Double the arena, up to the maximum block size, so that a small keyspace stays small.
         int size = (int)Math.Clamp(BitOperations.RoundUpToPowerOf2((ulong)_units), FirstBlockUnits, BlockUnits);
         size = Math.Max(size, (int)BitOperations.RoundUpToPowerOf2((uint)units));
-        if (!_vacant.TryPop(out int block))
+        if (!_unusedBlockIndexes.TryPop(out int block))
         {
             block = _blockCount++;
             if (block == _blocks.Length)
@@ -305,7 +305,7 @@ internal sealed class RecordArena
         }
 
         found = (word * 64) + BitOperations.TrailingZeroCount(bits);
-        address = _free[found];
+        address = _freeLists[found];
         Unlink(address, found);
         uint rest = address + (uint)units;
         SetHeader(rest, RecordHeader.ForFreeRange(found - units));
@@ -316,8 +316,8 @@ internal sealed class RecordArena
     private void Link(uint address, int units)
     {
         byte[] block = Locate(address, out int offset);
-        MemoryMarshal.Write(block.AsSpan(offset + RecordHeader.Size), _free[units]);
-        _free[units] = address;
+        MemoryMarshal.Write(block.AsSpan(offset + RecordHeader.Size), _freeLists[units]);
+        _freeLists[units] = address;
         _hasFree[units / 64] |= 1UL << (units & 63);
         _freeUnits += units;
     }
@@ -325,8 +325,8 @@ internal sealed class RecordArena
     private void Unlink(uint address, int units)
     {
         byte[] block = Locate(address, out int offset);
-        _free[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));
-        if (_free[units] == NullAddress)
+        _freeLists[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));
+        if (_freeLists[units] == NullAddress)
             _hasFree[units / 64] &= ~(1UL << (units & 63));
         _freeUnits -= units;
     }

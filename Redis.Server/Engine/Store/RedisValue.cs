@@ -67,8 +67,8 @@ internal readonly struct RedisValue
         new(block, (long)start << OffsetShift | (uint)length | (tag == RawTag ? RawFlag : 0));
 
     /// <summary>Creates a string from a copy of its packed form.</summary>
-    public static RedisValue FromPacked(PackedValue form) =>
-        form.Kind == RecordKind.Integer ? FromInteger(PackedValue.ReadInteger(form.Bytes)) : FromBytes(form.Bytes);
+    public static RedisValue FromPacked(PackedValue packed) =>
+        packed.Kind == RecordKind.Integer ? FromInteger(PackedValue.ReadInteger(packed.Bytes)) : FromBytes(packed.Bytes);
 
     /// <summary>Returns the value's encoding for a record.</summary>
     /// <param name="scratch">A buffer for a packed integer.</param>

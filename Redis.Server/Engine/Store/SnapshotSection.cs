@@ -67,13 +67,13 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
         BinaryPrimitives.WriteInt32LittleEndian(pair[4..], index);
         _orderLength += 8;
         if (_orderLength == _order.Length)
-            FlushOrder(output);
+            FlushOutOfOrderKeys(output);
     }
 
-    /// <summary>Whether <see cref="FlushOrder"/> has something to write.</summary>
-    public bool HasOrder => _orderLength > 0;
+    /// <summary>Whether <see cref="FlushOutOfOrderKeys"/> has something to write.</summary>
+    public bool HasOutOfOrderKeys => _orderLength > 0;
 
-    public void FlushOrder(RdbOutput output)
+    public void FlushOutOfOrderKeys(RdbOutput output)
     {
         RdbFile.WriteField(output, RdbFile.OrderField, _order.AsSpan(0, _orderLength));
         _orderLength = 0;

@@ -19,7 +19,7 @@ internal sealed class SnapshotView : IDisposable
     private const int SkipCost = 8;
 
     // A collection of more bytes than this is frozen and written piece by piece.
-    private const int LargeValue = 64 * 1024;
+    private const int LargeValueBytes = 64 * 1024;
 
     private readonly Databases _databases;
     private readonly List<SnapshotSection> _sections = [];
@@ -32,16 +32,16 @@ internal sealed class SnapshotView : IDisposable
     private readonly Queue<FrozenKey> _frozen = new();
     private readonly FrozenStrings _strings = new();
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
-    private int _section;
+    private int _sectionIndex;
 
     // The database last selected in the file. This covers both outputs, because the content of _earlyOutput is later
     // appended to _output.
     private SnapshotSection? _selectedSection;
     private bool _isEnded;
-    private bool _refusesOldVersions;
+    private bool _hasWrittenRejectionMarker;
 
     // The long string that is being written in pieces.
-    private FrozenString? _string;
+    private FrozenString? _currentString;
 
     private SnapshotView(Databases databases, ISnapshotSink sink, bool compress, bool isForOldVersions)
     {
@@ -114,18 +114,18 @@ internal sealed class SnapshotView : IDisposable
             {
                 BeginFrozen(frozen);
             }
-            else if (_section == _sections.Count && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> replies))
+            else if (_sectionIndex == _sections.Count && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> replies))
             {
                 RdbFile.WriteUncompressedField(_output, StoredRepliesPart.Field, replies.Span);
             }
-            else if (_section == _sections.Count)
+            else if (_sectionIndex == _sections.Count)
             {
                 Finish();
                 return true;
             }
             else
             {
-                limit -= SaveNextKey(_sections[_section]);
+                limit -= SaveNextKey(_sections[_sectionIndex]);
             }
         }
 
@@ -154,7 +154,7 @@ internal sealed class SnapshotView : IDisposable
         int index = section.Next++;
         if (index >= section.Keys.Count)
         {
-            _section++;
+            _sectionIndex++;
         }
         else if (section.IsSaved(index))
         {
@@ -200,18 +200,18 @@ internal sealed class SnapshotView : IDisposable
         _selectedSection = section;
     }
 
-    private bool IsWritingLargeValue => _walkWriter.IsUnfinished || _string != null;
+    private bool IsWritingLargeValue => _walkWriter.IsUnfinished || _currentString != null;
 
     private void ContinueLarge(long limit)
     {
-        if (_string is { } text)
+        if (_currentString is { } text)
         {
             while (!text.IsFinished && _output.Count < limit)
                 _output.Raw(text.Take());
             if (!text.IsFinished)
                 return;
             _strings.Remove(text);
-            _string = null;
+            _currentString = null;
         }
         else
         {
@@ -231,7 +231,7 @@ internal sealed class SnapshotView : IDisposable
         FrozenString? text = value.FreezeString();
         if (text is not null)
             _strings.Add(text);
-        else if (value.Object is not { } large || large.MemoryBytes <= LargeValue)
+        else if (value.Object is not { } large || large.MemoryBytes <= LargeValueBytes)
             return null;
         section.MarkSaved(index);
         RedisValue frozen = value.Object is { } collection ? new RedisValue(collection.Freeze()) : default;
@@ -242,14 +242,14 @@ internal sealed class SnapshotView : IDisposable
     private void BeginFrozen(FrozenKey key)
     {
         SelectDatabase(key.Section, _output);
-        if (key.Number >= 0)
-            key.Section.RecordOutOfOrder(key.Number, _output);
+        if (key.OriginalIndex >= 0)
+            key.Section.RecordOutOfOrder(key.OriginalIndex, _output);
         if (key.Text is { } text)
         {
             RdbFile.WriteKey(_output, key.Name, RdbType.String, key.Expiry);
             _output.Length((ulong)text.Length);
-            _string = text;
-            Count(key.Section);
+            _currentString = text;
+            CountSavedKey(key.Section);
             return;
         }
 
@@ -272,9 +272,9 @@ internal sealed class SnapshotView : IDisposable
         if (_fieldExpiries is not null && value.Object is HashValue { Expiry: { } times })
         {
             // Old nodes would ignore the field expiries and keep the fields forever, so make them reject the file.
-            if (!_refusesOldVersions)
+            if (!_hasWrittenRejectionMarker)
                 RdbFile.WriteField(output, RdbFile.OrderField, RdbFile.OldVersionRejectionMarker);
-            _refusesOldVersions = true;
+            _hasWrittenRejectionMarker = true;
             _fieldExpiries.Write(times, output);
         }
 
@@ -288,10 +288,10 @@ internal sealed class SnapshotView : IDisposable
             SetEncodingField.Write(set, output);
         RdbFile.WriteKey(output, name, writer.TypeOf(value), expiry);
         writer.Begin(value, output);
-        Count(section);
+        CountSavedKey(section);
     }
 
-    private void Count(SnapshotSection section)
+    private void CountSavedKey(SnapshotSection section)
     {
         section.Saved++;
         KeysSaved++;
@@ -301,10 +301,10 @@ internal sealed class SnapshotView : IDisposable
     {
         foreach (SnapshotSection section in _sections)
         {
-            if (!section.HasOrder)
+            if (!section.HasOutOfOrderKeys)
                 continue;
             SelectDatabase(section, _output);
-            section.FlushOrder(_output);
+            section.FlushOutOfOrderKeys(_output);
         }
 
         _output.Byte((byte)RdbOpcode.Eof);
@@ -327,11 +327,11 @@ internal sealed class SnapshotView : IDisposable
 
     /// <summary>A key with a large value that is frozen and waits to be written.</summary>
     /// <param name="Section">The key's database.</param>
-    /// <param name="Number">The key's original index, or -1 if the walk reached it and it is written in order.</param>
+    /// <param name="OriginalIndex">The key's original index, or -1 if the walk reached it and it is written in order.</param>
     /// <param name="Name">The key's name.</param>
     /// <param name="Value">The frozen collection, or none for a string.</param>
     /// <param name="Text">The frozen string, or null for a collection.</param>
     /// <param name="Expiry">The expiry time, or -1 for none.</param>
     private sealed record FrozenKey(
-        SnapshotSection Section, int Number, byte[] Name, RedisValue Value, FrozenString? Text, long Expiry);
+        SnapshotSection Section, int OriginalIndex, byte[] Name, RedisValue Value, FrozenString? Text, long Expiry);
 }

@@ -32,11 +32,11 @@ internal static class ValueCommands
     /// <param name="key">The collection's key.</param>
     /// <param name="command">The command that adds members.</param>
     /// <param name="count">The number of members.</param>
-    /// <param name="words">The number of arguments per member.</param>
+    /// <param name="argumentsPerMember">The number of arguments per member.</param>
     /// <param name="write">Writes the arguments of the member at an index.</param>
     /// <param name="output">Receives the commands.</param>
     public static IEnumerable<bool> WriteMembers(
-        byte[] key, string command, int count, int words, Action<int> write, RespWriter output)
+        byte[] key, string command, int count, int argumentsPerMember, Action<int> write, RespWriter output)
     {
         Delete(key, output);
         for (int next = 0; next < count;)
@@ -48,7 +48,7 @@ internal static class ValueCommands
             for (; next < count && output.Length < PieceBytes; next++)
                 write(next);
 
-            output.EndDeferred(headerOffset, '*', 2 + ((next - first) * words));
+            output.EndDeferred(headerOffset, '*', 2 + ((next - first) * argumentsPerMember));
             yield return true;
         }
     }

@@ -17,7 +17,7 @@ internal sealed class WatchTable(int database)
         ref List<WatchSet> watchers = ref _watchers.GetOrAdd(key, out bool existed);
         if (!existed)
             watchers = [];
-        Count += IsOnlyClient(watches, watchers) ? 1 : 0;
+        Count += IsOnlyLocalWatcher(watches, watchers) ? 1 : 0;
         watchers.Add(watches);
     }
 
@@ -28,7 +28,7 @@ internal sealed class WatchTable(int database)
             int index = _watchers.IndexOf(keys.Keys.KeyAt(i));
             if (index < 0 || !_watchers.ValueAt(index).Remove(watches))
                 continue;
-            Count -= IsOnlyClient(watches, _watchers.ValueAt(index)) ? 1 : 0;
+            Count -= IsOnlyLocalWatcher(watches, _watchers.ValueAt(index)) ? 1 : 0;
             if (_watchers.ValueAt(index).Count == 0)
                 _watchers.RemoveAt(index);
         }
@@ -90,6 +90,6 @@ internal sealed class WatchTable(int database)
         }
     }
 
-    private static bool IsOnlyClient(WatchSet watches, List<WatchSet> others) =>
+    private static bool IsOnlyLocalWatcher(WatchSet watches, List<WatchSet> others) =>
         watches.IsLocal && !others.Exists(static other => other.IsLocal);
 }

@@ -45,7 +45,7 @@ internal sealed class BroadcastPrefixes
         session.PrefixBytes = 0;
     }
 
-    public void Changed(ReadOnlySpan<byte> key, ISubscriber? changer)
+    public void OnKeyChanged(ReadOnlySpan<byte> key, ISubscriber? changer)
     {
         byte[]? copy = null;
         foreach ((byte[] prefix, Listeners listeners) in _prefixes)

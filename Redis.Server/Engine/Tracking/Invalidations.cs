@@ -21,38 +21,38 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private RespWriter Message { get; } = new();
 
     /// <summary>Looks up a REDIRECT target by client id; null if the client is gone.</summary>
-    public Func<long, ISubscriber?> Find { get; set; } = static _ => null;
+    public Func<long, ISubscriber?> FindClient { get; set; } = static _ => null;
 
     /// <summary>
     /// The client whose command is executing. Invalidations for its own changes are deferred, so that they are not
     /// written into the middle of its reply.
     /// </summary>
-    public ISubscriber? Running
+    public ISubscriber? RunningClient
     {
-        get => Served ?? field;
+        get => WokenClient ?? field;
         set;
     }
 
     /// <summary>
     /// The blocked client whose command is being rerun because another client's write woke it; otherwise null. While
-    /// set, it takes the place of <see cref="Running"/>.
+    /// set, it takes the place of <see cref="RunningClient"/>.
     /// </summary>
-    public ISubscriber? Served { get; set; }
+    public ISubscriber? WokenClient { get; set; }
 
     /// <summary>The number of clients with tracking enabled.</summary>
-    public int Clients => _sessions.Count;
+    public int ClientCount => _sessions.Count;
 
     /// <summary>Whether any client has tracking on.</summary>
     public bool IsActive => _sessions.Count > 0;
 
     /// <summary>The number of tracked keys.</summary>
-    public int Keys => _readers.Count;
+    public int KeyCount => _readers.Count;
 
     /// <summary>The number of tracked (key, client) pairs.</summary>
-    public long Items { get; private set; }
+    public long ItemCount { get; private set; }
 
     /// <summary>The number of BCAST prefixes.</summary>
-    public int Prefixes => _prefixes.Count;
+    public int PrefixCount => _prefixes.Count;
 
     /// <summary>Whether <see cref="FlushOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
     public bool HasPending => _ownChanges.Count > 0 || _prefixes.HasChanged;
@@ -71,7 +71,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     public void Disable(TrackingSession session)
     {
-        session.IsOn = false;
+        session.IsEnabled = false;
         _prefixes.Remove(session);
         if (_sessions.Remove(session) && _sessions.Count == 0)
         {
@@ -94,7 +94,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             if (!existed)
                 readers = [];
 
-            Items += readers.Add(session) ? 1 : 0;
+            ItemCount += readers.Add(session) ? 1 : 0;
         }
 
         EnforceLimit(_maxKeys);
@@ -126,7 +126,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public void OnModified(ReadOnlySpan<byte> key)
     {
         if (_prefixes.Count > 0)
-            _prefixes.Changed(key, Running);
+            _prefixes.OnKeyChanged(key, RunningClient);
 
         if (_readers.Count > 0)
             Invalidate(key);
@@ -178,17 +178,17 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         HashSet<TrackingSession> readers = _readers.ValueAt(index);
         byte[] name = _readers.KeyArrayAt(index);
         _readers.RemoveAt(index);
-        Items -= readers.Count;
+        ItemCount -= readers.Count;
         foreach (TrackingSession session in readers)
         {
-            if (session.IsOn && !(session.Has(TrackingModes.NoLoop) && session.Client == Running))
+            if (session.IsEnabled && !(session.Has(TrackingModes.NoLoop) && session.Client == RunningClient))
                 SendOrDefer(session, name);
         }
     }
 
     private void SendOrDefer(TrackingSession session, byte[]? key)
     {
-        if (session.Client == Running)
+        if (session.Client == RunningClient)
             _ownChanges.Add((session, key));
         else
             Send(session, key is null ? null : [key]);
@@ -200,7 +200,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         ISubscriber receiver = session.Client;
         if (session.Redirect != 0)
         {
-            if (Find(session.Redirect) is not { } redirected)
+            if (FindClient(session.Redirect) is not { } redirected)
             {
                 session.IsRedirectBroken = true;
                 SendRedirectBroken(session);
@@ -262,6 +262,6 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private void ClearKeys()
     {
         _readers.Clear();
-        Items = 0;
+        ItemCount = 0;
     }
 }

@@ -33,12 +33,12 @@ internal sealed class TrackingSession(ISubscriber client)
     public bool IsRedirectBroken { get; set; }
 
     /// <summary>Whether the client has sent CLIENT CACHING, which applies to its next command.</summary>
-    public bool IsCachingGiven { get; set; }
+    public bool HasCachingCommand { get; set; }
 
     /// <summary>
     /// Whether tracking is still enabled. Disabled sessions are removed from the tracking table lazily.
     /// </summary>
-    public bool IsOn { get; set; } = true;
+    public bool IsEnabled { get; set; } = true;
 
     /// <summary>The key prefixes registered with BCAST.</summary>
     public SortedSet<byte[]> Prefixes { get; } = new(ByteOrder.Instance);
@@ -50,6 +50,6 @@ internal sealed class TrackingSession(ISubscriber client)
 
     /// <summary>Whether the keys of the client's current command must be tracked.</summary>
     public bool TracksReads => !Has(TrackingModes.Broadcast)
-        && !(Has(TrackingModes.OptIn) && !IsCachingGiven)
-        && !(Has(TrackingModes.OptOut) && IsCachingGiven);
+        && !(Has(TrackingModes.OptIn) && !HasCachingCommand)
+        && !(Has(TrackingModes.OptOut) && HasCachingCommand);
 }

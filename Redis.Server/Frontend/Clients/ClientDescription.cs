@@ -11,16 +11,16 @@ internal static class ClientDescription
     private const int ReplyBuffer = 16 * 1024;
 
     /// <summary>Describes a client, with the last command received from it.</summary>
-    public static string Of(ClientConnection client) => Of(client, client.Session.LastCommand);
+    public static string Describe(ClientConnection client) => Describe(client, client.Session.LastCommand);
 
     /// <summary>
     /// Describes a client, with the command that is executing. The last command received may be a later one of the same
     /// pipeline.
     /// </summary>
-    public static string OfRunningCommand(ClientConnection client) =>
-        Of(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);
+    public static string DescribeWithRunningCommand(ClientConnection client) =>
+        Describe(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);
 
-    private static string Of(ClientConnection client, string command)
+    private static string Describe(ClientConnection client, string command)
     {
         ClientSession session = client.Session;
         Subscriptions subscriptions = client.Local.Subscriptions;
@@ -61,7 +61,7 @@ internal static class ClientDescription
             client.Session.IsOnUnixSocket ? "U" : "",
             client.Requests.AllowsFollowerReads ? "r" : "",
             client.Session.IsExemptFromEviction ? "e" : "",
-            client.Requests.LeavesAccessTimes ? "T" : "");
+            client.Requests.IsNoTouch ? "T" : "");
         return flags.Length > 0 ? flags : "N";
     }
 }

@@ -20,12 +20,12 @@ internal sealed class ClientMaintenance(
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
 
     private readonly ClientEviction _eviction = new(clients, options, logger);
-    private IDisposable? _clock;
+    private IDisposable? _timer;
     private int _ticks;
 
-    public void Start() => _clock = Platform.Repeat("upkeep", Interval, OnTick);
+    public void Start() => _timer = Platform.Repeat("upkeep", Interval, OnTick);
 
-    public void Dispose() => _clock?.Dispose();
+    public void Dispose() => _timer?.Dispose();
 
     private void OnTick()
     {

@@ -24,7 +24,7 @@ internal sealed class ClientPause : IDisposable
     private Completion _ended = new();
     private volatile PauseKind _kind;
     private long _until;
-    private int _heldBack;
+    private int _pausedClients;
 
     public ClientPause() => _timer =
         Platform.Time.CreateTimer(_ => EndIfDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
@@ -32,7 +32,7 @@ internal sealed class ClientPause : IDisposable
     public PauseKind Kind => _kind;
 
     /// <summary>The number of clients with a delayed request.</summary>
-    public int PausedClients => Volatile.Read(ref _heldBack);
+    public int PausedClients => Volatile.Read(ref _pausedClients);
 
     /// <summary>
     /// Starts a pause. As in Redis, overlapping pauses combine to the later deadline and the stricter kind.
@@ -71,7 +71,7 @@ internal sealed class ClientPause : IDisposable
     }
 
     /// <summary>Counts a client that starts (1) or stops (-1) waiting.</summary>
-    public void AddPausedClients(int change) => Interlocked.Add(ref _heldBack, change);
+    public void AddPausedClients(int change) => Interlocked.Add(ref _pausedClients, change);
 
     public void Dispose() => _timer.Dispose();
 

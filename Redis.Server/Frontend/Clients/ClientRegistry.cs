@@ -13,10 +13,10 @@ internal sealed class ClientRegistry
     private long _inputLimitDisconnects;
     private long _outputLimitDisconnects;
     private long _queuedBytes;
-    private readonly Lock _closing = new();
+    private readonly Lock _trafficLock = new();
 
     // The total traffic of the connections that have closed.
-    private Traffic _closed;
+    private Traffic _closedTraffic;
 
     public int Count => _clients.Count;
 
@@ -31,8 +31,8 @@ internal sealed class ClientRegistry
     {
         get
         {
-            lock (_closing)
-                return _clients.Values.Aggregate(_closed, (sum, client) => sum + client.Traffic);
+            lock (_trafficLock)
+                return _clients.Values.Aggregate(_closedTraffic, (sum, client) => sum + client.Traffic);
         }
     }
 
@@ -83,10 +83,10 @@ internal sealed class ClientRegistry
 
     public void Remove(ClientConnection client)
     {
-        lock (_closing)
+        lock (_trafficLock)
         {
             if (_clients.TryRemove(client.Session.Id, out _))
-                _closed += client.Traffic;
+                _closedTraffic += client.Traffic;
         }
     }
 
@@ -98,10 +98,10 @@ internal sealed class ClientRegistry
         Volatile.Write(ref _evicted, 0);
         Volatile.Write(ref _inputLimitDisconnects, 0);
         Volatile.Write(ref _outputLimitDisconnects, 0);
-        lock (_closing)
+        lock (_trafficLock)
         {
             // Subtract the traffic of open connections, so that the total restarts at zero.
-            _closed = _clients.Values.Aggregate(default(Traffic), (sum, client) => sum - client.Traffic);
+            _closedTraffic = _clients.Values.Aggregate(default(Traffic), (sum, client) => sum - client.Traffic);
         }
     }
 }

@@ -31,7 +31,7 @@ internal sealed class ClientServices
     /// </summary>
     public string Mode => Topology is null ? "standalone" : "cluster";
 
-    public SlotQueryBarrier SlotQuestions =>
+    public SlotQueryBarrier SlotQueryBarrier =>
         field ??= new SlotQueryBarrier(Host.ApplyLoop, Host.Consensus, () => Host.Router is { IsEnabled: true });
 
     public SlotIndexer SlotIndexer => field ??= new SlotIndexer(this);
@@ -46,7 +46,7 @@ internal sealed class ClientServices
     public required Channels Channels { get; init; }
 
     /// <summary>Delays new subscriptions until this node has caught up with the log.</summary>
-    public SubscriptionBarrier SubscriptionStarts =>
+    public SubscriptionBarrier SubscriptionBarrier =>
         field ??= new SubscriptionBarrier(Host.ApplyLoop, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
 
     public required Scripts Scripts { get; init; }
@@ -122,7 +122,7 @@ internal sealed class ClientServices
 
     public CrossProtocolScripting CrossProtocol => field ??= new CrossProtocolScripting(Logger);
 
-    public PeerRefusalLog Refusals => field ??= new PeerRefusalLog(Options, () => Platform.TickCount, Logger);
+    public PeerRefusalLog PeerRefusalLog => field ??= new PeerRefusalLog(Options, () => Platform.TickCount, Logger);
 
     public ClientRegistry Clients { get; } = new();
 
@@ -145,12 +145,12 @@ internal sealed class ClientServices
     /// queued commands alone exceed it.
     /// </summary>
     /// <param name="command">The command.</param>
-    /// <param name="mayHaveRun">
+    /// <param name="mayBeRetry">
     /// Whether the transaction may be a retry of one that has already run. A retry may add no data, so that check is
     /// left until its log entry is applied.
     /// </param>
-    public bool ExceedsQueueMemory(Command command, bool mayHaveRun) => Options.Data.MaxMemory is > 0 and long limit
-        && (command.Has(CommandFlags.DenyOom) && !mayHaveRun
+    public bool ExceedsQueueMemory(Command command, bool mayBeRetry) => Options.Data.MaxMemory is > 0 and long limit
+        && (command.Has(CommandFlags.DenyOom) && !mayBeRetry
             ? UsedMemory + Clients.QueuedBytes > limit
             : Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
 

@@ -41,7 +41,7 @@ internal sealed class ClientSession
     /// Non-null if the client authenticated as a cluster node, with this node's raft.cluster-user and password. Such a
     /// client may also send peer commands.
     /// </summary>
-    public AclUser? Node { get; set; }
+    public AclUser? PeerUser { get; set; }
 
     /// <summary>AUTH succeeded, or no password was needed when the client connected.</summary>
     public bool IsAuthenticated { get; set; }
@@ -57,7 +57,7 @@ internal sealed class ClientSession
     /// The password rules of the client's last ACL SETUSER, mapped from their hashed form, which goes into the log, to
     /// the text that the client sent. An error reply uses this to quote the original rule.
     /// </summary>
-    public Dictionary<string, string> HiddenRules { get; set; } = [];
+    public Dictionary<string, string> OriginalAclRules { get; set; } = [];
 
     public bool IsExemptFromEviction { get; set; }
 

@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class LocalClient(ClientServices services, ClientConnection connection) : IRequester, ISubscriber
 {
-    private readonly OutputLimitTracker _slowness = new();
+    private readonly OutputLimitTracker _outputLimitTracker = new();
     private bool _closesWhenIdle;
 
     public string Address => connection.Session.Address;
@@ -57,7 +57,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         ReadOnlySpan<byte> frame = request.Payload.Span;
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
-        bool wasCachingGiven = Requests.Tracking is { IsCachingGiven: true };
+        bool wasCachingGiven = Requests.Tracking is { HasCachingCommand: true };
         long started = services.Meter.Start();
         RequestBytes = frame.Length;
         ArgumentBytes = args.TotalLength;
@@ -70,7 +70,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         bool hasFailed = reply.ErrorCount > 0 || reply.Head is [(byte)'-', ..];
         services.Meter.Ran(request.Command!, args, started, hasFailed, Requests);
         if (wasCachingGiven && request.Command!.Container?.Name != "client")
-            Requests.Tracking?.IsCachingGiven = false; // CLIENT CACHING applies to one command
+            Requests.Tracking?.HasCachingCommand = false; // CLIENT CACHING applies to one command
 
         return isAnswered;
     }
@@ -94,11 +94,11 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     }
 
     public void OnDenied(AclReason reason, AclContext context, string what) => services.AclLog.Add(
-        new AclLogEntry(reason, context, what, UserName, ClientDescription.OfRunningCommand(connection)));
+        new AclLogEntry(reason, context, what, UserName, ClientDescription.DescribeWithRunningCommand(connection)));
 
     public string AsTyped(string error)
     {
-        foreach ((string hidden, string typed) in connection.Session.HiddenRules)
+        foreach ((string hidden, string typed) in connection.Session.OriginalAclRules)
             error = error.Replace($"'{hidden}'", $"'{typed}'", StringComparison.Ordinal);
 
         return error;
@@ -183,7 +183,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     /// <remarks>Thread-safe.</remarks>
     public void KillIfTooSlow()
     {
-        if (_slowness.Exceeds(OutputLimit, connection.Output.QueuedBytes) && !connection.Output.IsClosed)
+        if (_outputLimitTracker.Exceeds(OutputLimit, connection.Output.QueuedBytes) && !connection.Output.IsClosed)
             CutOff(lacksMemory: false);
     }
 

@@ -17,16 +17,16 @@ internal static class ClusterCommands
     [
         new("cluster", -2, CommandFlags.None, AclCategories.None,
         [
-            HelpRow.Of("CLUSTER"),
+            HelpSubcommand.Create("CLUSTER"),
             SlotOwnershipCommand("slots", Topology(Slots)),
             SlotOwnershipCommand("shards", Topology(Shards)),
             SlotOwnershipCommand("nodes", Topology(Nodes)),
-            new LocalCommand("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
-            new LocalCommand("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None, Member(Replicas)),
+            new LocalCommand("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, RequireMembership(Replicas)),
+            new LocalCommand("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None, RequireMembership(Replicas)),
             SlotOwnershipCommand("info", Info),
-            LocalCommand.OfNode("myid", 2, Flags, AclCategories.None, ClientIndependent(MyId)),
-            LocalCommand.OfNode("myshardid", 2, Flags, AclCategories.None, ClientIndependent(MyShardId)),
-            LocalCommand.OfNode("keyslot", 3, Flags, AclCategories.None, ClientIndependent(KeySlotOf)),
+            LocalCommand.ClientIndependent("myid", 2, Flags, AclCategories.None, ClientIndependent(MyId)),
+            LocalCommand.ClientIndependent("myshardid", 2, Flags, AclCategories.None, ClientIndependent(MyShardId)),
+            LocalCommand.ClientIndependent("keyslot", 3, Flags, AclCategories.None, ClientIndependent(KeySlotOf)),
             SlotKeysCommand("countkeysinslot", 3, CommandFlags.Stale, CountKeysInSlot),
             SlotKeysCommand("getkeysinslot", 4, CommandFlags.Stale, GetKeysInSlot),
             SlotKeysCommand("slot-stats", -4, Flags, SlotStats),
@@ -57,7 +57,7 @@ internal static class ClusterCommands
     }
 
     /// <summary>Wraps a subcommand that fails unless the node is in a cluster.</summary>
-    private static LocalReplyHandler Member(GroupHandler handler) => (client, args, reply) =>
+    private static LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
     {
         if (!IsRefused(client.Services, reply))
             handler(client, client.Services.Host.Group, args, reply);
@@ -92,13 +92,13 @@ internal static class ClusterCommands
         {
             InTransaction = (client, args, reply) =>
             {
-                Member(handler)(client, args, reply);
+                RequireMembership(handler)(client, args, reply);
                 return true;
             },
         };
 
         bool Ask(ClientConnection client, CommandArgs args, RespWriter reply) =>
-            IsRefused(client.Services, reply) || client.Services.SlotQuestions.Answer(
+            IsRefused(client.Services, reply) || client.Services.SlotQueryBarrier.Answer(
                 client, reply, answer => handler(client, client.Services.Host.Group, default, answer));
     }
 
@@ -108,7 +108,7 @@ internal static class ClusterCommands
     /// </summary>
     private static LocalCommand SlotKeysCommand(string name, int arity, CommandFlags flags, GroupHandler handler)
     {
-        LocalReplyHandler answer = Member(handler);
+        LocalReplyHandler answer = RequireMembership(handler);
         return new LocalCommand(name, arity, flags, AclCategories.None, Ask)
         {
             InTransaction = (client, args, reply) =>
@@ -173,10 +173,10 @@ internal static class ClusterCommands
         }
 
         IReadOnlyList<ShardView> shards = [.. ShardsOf(client, group).Where(shard => shard.Nodes.Count > 0)];
-        reply.ArrayHeader(shards.Sum(shard => shard.Shown.Count()));
+        reply.ArrayHeader(shards.Sum(shard => shard.VisibleRanges.Count()));
         foreach (ShardView shard in shards)
         {
-            foreach (SlotRange range in shard.Shown)
+            foreach (SlotRange range in shard.VisibleRanges)
             {
                 reply.ArrayHeader(2 + shard.Nodes.Count);
                 reply.Integer(range.First);
@@ -203,7 +203,7 @@ internal static class ClusterCommands
         reply.ArrayHeader(shards.Count);
         foreach (ShardView shard in shards)
         {
-            SlotRange[] ranges = [.. shard.Shown];
+            SlotRange[] ranges = [.. shard.VisibleRanges];
             reply.MapHeader(2);
             reply.BulkString("slots"u8);
             reply.ArrayHeader(2 * ranges.Length);
@@ -241,7 +241,7 @@ internal static class ClusterCommands
         reply.BulkString("endpoint"u8);
         reply.BulkString(host);
         reply.BulkString("role"u8);
-        reply.BulkString(node.Leads ? "master" : "replica");
+        reply.BulkString(node.IsLeader ? "master" : "replica");
         reply.BulkString("replication-offset"u8);
         reply.Integer(0);
         reply.BulkString("health"u8);
@@ -256,7 +256,7 @@ internal static class ClusterCommands
             foreach (NodeView node in shard.Nodes)
             {
                 text.Append(Describe(client, node, shard, group));
-                if (node.Leads)
+                if (node.IsLeader)
                     AppendSlots(text, shard, IsSelf(node, group) ? client.Services.Topology : null);
 
                 text.Append('\n'); // no CR, which clients would read as part of the slot list
@@ -276,13 +276,13 @@ internal static class ClusterCommands
             return;
         }
 
-        if (!shard.Nodes.Any(node => node.Id == id && node.Leads))
+        if (!shard.Nodes.Any(node => node.Id == id && node.IsLeader))
         {
             reply.Error("ERR The specified node is not a master"u8);
             return;
         }
 
-        NodeView[] replicas = [.. shard.Nodes.Where(node => !node.Leads)];
+        NodeView[] replicas = [.. shard.Nodes.Where(node => !node.IsLeader)];
         reply.ArrayHeader(replicas.Length);
         foreach (NodeView node in replicas)
             reply.BulkString(Describe(client, node, shard, group));
@@ -293,8 +293,8 @@ internal static class ClusterCommands
     {
         (string host, int port) = ClientPorts.EndpointOf(node.Address, client);
         string flags =
-            $"{(IsSelf(node, group) ? "myself," : "")}{(node.Leads ? "master" : "slave")}{(node.HasFailed ? ",fail" : "")}";
-        string leader = node.Leads ? "-" : shard.Nodes.FirstOrDefault(one => one.Leads).Id ?? "-";
+            $"{(IsSelf(node, group) ? "myself," : "")}{(node.IsLeader ? "master" : "slave")}{(node.HasFailed ? ",fail" : "")}";
+        string leader = node.IsLeader ? "-" : shard.Nodes.FirstOrDefault(one => one.IsLeader).Id ?? "-";
         string link = node.IsDisconnected ? "disconnected" : "connected";
         return string.Create(CultureInfo.InvariantCulture,
             $"{node.Id} {host}:{port}@{port} {flags} {leader} 0 0 {(shard.IsOwn ? group.Term : 0)} {link}");
@@ -303,21 +303,21 @@ internal static class ClusterCommands
     private static bool IsSelf(in NodeView node, GroupView group) => node.Id == group.NameOf(group.Self);
 
     /// <summary>Appends a leader's slots. The node that answers also lists its migrating and importing slots.</summary>
-    private static void AppendSlots(StringBuilder text, ShardView shard, ITopology? moves)
+    private static void AppendSlots(StringBuilder text, ShardView shard, ITopology? topology)
     {
-        foreach (SlotRange range in shard.Shown)
+        foreach (SlotRange range in shard.VisibleRanges)
         {
             text.Append(CultureInfo.InvariantCulture, $" {range.First}");
             text.Append(range.Last > range.First ? $"-{range.Last}" : "");
         }
 
-        foreach (SlotRange range in moves is null ? [] : shard.Ranges.Where(range => range.Role != SlotRole.Stable))
+        foreach (SlotRange range in topology is null ? [] : shard.Ranges.Where(range => range.Role != SlotRole.Stable))
         {
             (SlotRole other, string arrow) = range.Role == SlotRole.Migrating
                 ? (SlotRole.Importing, "->-") : (SlotRole.Migrating, "-<-");
             for (int slot = range.First; slot <= range.Last; slot++)
             {
-                if (moves!.Owner(slot, other) is { Nodes: [{ Id: var node }, ..] })
+                if (topology!.Owner(slot, other) is { Nodes: [{ Id: var node }, ..] })
                     text.Append(CultureInfo.InvariantCulture, $" [{slot}{arrow}{node}]");
             }
         }
@@ -330,7 +330,7 @@ internal static class ClusterCommands
         string state = group.Leader is null || assigned < KeySlot.Count ? "fail" : "ok";
         string text = string.Create(CultureInfo.InvariantCulture,
             $"cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{assigned}\r\ncluster_slots_pfail:0\r\n" +
-            $"cluster_slots_fail:0\r\ncluster_known_nodes:{shards.Sum(shard => shard.Nodes.Count)}\r\ncluster_size:{shards.Count(shard => shard.Shown.Any())}\r\n" +
+            $"cluster_slots_fail:0\r\ncluster_known_nodes:{shards.Sum(shard => shard.Nodes.Count)}\r\ncluster_size:{shards.Count(shard => shard.VisibleRanges.Any())}\r\n" +
             $"cluster_current_epoch:{group.Term}\r\ncluster_my_epoch:{group.Term}\r\ncluster_stats_messages_sent:0\r\n" +
             $"cluster_stats_messages_received:0\r\ntotal_cluster_links_buffer_limit_exceeded:0\r\n");
         reply.VerbatimString("txt"u8, Encoding.UTF8.GetBytes(text));
@@ -387,7 +387,7 @@ internal static class ClusterCommands
     {
         SlotIndex index = IndexOf(client);
         index.Complete();
-        SlotStatistics.Reply(ShardsOf(client, group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.Shown),
+        SlotStatistics.Reply(ShardsOf(client, group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
             index, args, reply);
     }
 

@@ -18,7 +18,7 @@ internal static class HealthCommand
             (client, _, reply) => reply.Raw(Reply(client.Services)))
         {
             InlineReply = Reply,
-            IsTransparent = true,
+            AllowsPipelining = true,
             IsAllowedToSubscribers = true,
         },
     ];
@@ -30,8 +30,8 @@ internal static class HealthCommand
     public static string Describe(NodeReadiness readiness)
     {
         string role = readiness.Role switch { null => "none", RaftRole.Leader => "leader", _ => "follower" };
-        return readiness.Obstacle is null ? $"{role} ready"
-            : $"{role} {(readiness.WasRecentlyReady ? "unready" : "starting")} {readiness.Obstacle}";
+        return readiness.NotReadyReason is null ? $"{role} ready"
+            : $"{role} {(readiness.WasRecentlyReady ? "unready" : "starting")} {readiness.NotReadyReason}";
     }
 
     /// <summary>The encoded reply. Any thread; never blocks.</summary>

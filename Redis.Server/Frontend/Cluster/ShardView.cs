@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A node as CLUSTER shows it. For another group, <paramref name="Leads"/> marks the last known leader.
+/// A node as CLUSTER shows it. For another group, <paramref name="IsLeader"/> marks the last known leader.
 /// </summary>
-internal readonly record struct NodeView(string Id, string Address, bool Leads)
+internal readonly record struct NodeView(string Id, string Address, bool IsLeader)
 {
     /// <summary>Whether the local node has no connection to the node shown.</summary>
     public bool IsDisconnected { get; init; }
@@ -24,7 +24,7 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
     /// <summary>
     /// The ranges shown to clients. Importing slots are omitted, because clients reach them only through ASK.
     /// </summary>
-    public IEnumerable<SlotRange> Shown => Ranges.Where(range => range.Role != SlotRole.Importing);
+    public IEnumerable<SlotRange> VisibleRanges => Ranges.Where(range => range.Role != SlotRole.Importing);
 
     /// <summary>The slots of this node's group.</summary>
     public static IReadOnlyList<SlotRange> RangesOf(ITopology? table) => table?.Own.Ranges ?? All;

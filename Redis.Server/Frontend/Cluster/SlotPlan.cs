@@ -3,19 +3,19 @@ using System.Globalization;
 namespace Redis.Server.Frontend;
 
 /// <summary>Slots that migrate together. Groups are identified by their index in the plan.</summary>
-/// <param name="From">The source; <see cref="SlotPlan.Nobody"/> for unassigned slots, which have no keys.</param>
+/// <param name="From">The source; <see cref="SlotPlan.NoGroup"/> for unassigned slots, which have no keys.</param>
 /// <param name="To">The target.</param>
 /// <param name="Slots">In ascending order.</param>
 internal sealed record SlotBatch(int From, int To, IReadOnlyList<int> Slots)
 {
     /// <summary>The reverse migration.</summary>
-    public SlotBatch Back => new(To, From, Slots);
+    public SlotBatch Reversed => new(To, From, Slots);
 }
 
 /// <summary>The owner of each slot and the target of its migration, as the reshard and backup tools see them.</summary>
 internal sealed class SlotPlan
 {
-    public const int Nobody = -1;
+    public const int NoGroup = -1;
 
     // Requests for migrating slots may need a redirect, so only this many migrate at a time.
     private const int BatchSlots = 512;
@@ -32,7 +32,7 @@ internal sealed class SlotPlan
         int[] importing = new int[KeySlot.Count];
         int[] migrating = new int[KeySlot.Count];
         foreach (int[] owners in new[] { _owners, _targets, importing, migrating })
-            Array.Fill(owners, Nobody);
+            Array.Fill(owners, NoGroup);
 
         for (int group = 0; group < groups.Count; group++)
         {
@@ -40,7 +40,7 @@ internal sealed class SlotPlan
             {
                 for (int slot = range.First; slot <= range.Last; slot++)
                 {
-                    if (range.Role == SlotRole.Stable && _owners[slot] != Nobody)
+                    if (range.Role == SlotRole.Stable && _owners[slot] != NoGroup)
                     {
                         throw new FormatException($"groups {groups[_owners[slot]].Id} and {groups[group].Id} both serve slot {slot}: "
                             + "a new group begins with raft.slot-config \"\"");
@@ -54,7 +54,7 @@ internal sealed class SlotPlan
                     };
                     // Two groups import the same slot only if the reversal of a migration was interrupted. Treat the
                     // first of them as the source.
-                    migrating[slot] = range.Role == SlotRole.Importing && importing[slot] != Nobody
+                    migrating[slot] = range.Role == SlotRole.Importing && importing[slot] != NoGroup
                         ? importing[slot] : migrating[slot];
                     owners[slot] = group;
                 }
@@ -64,17 +64,17 @@ internal sealed class SlotPlan
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
             // the target has completed the migration
-            bool isEnding = _owners[slot] != Nobody && migrating[slot] != Nobody;
-            _targets[slot] = isEnding ? Nobody : importing[slot];
-            _owners[slot] = _owners[slot] != Nobody ? _owners[slot] : migrating[slot];
-            if (_owners[slot] == Nobody)
-                (_owners[slot], _targets[slot]) = (importing[slot], Nobody);
+            bool isEnding = _owners[slot] != NoGroup && migrating[slot] != NoGroup;
+            _targets[slot] = isEnding ? NoGroup : importing[slot];
+            _owners[slot] = _owners[slot] != NoGroup ? _owners[slot] : migrating[slot];
+            if (_owners[slot] == NoGroup)
+                (_owners[slot], _targets[slot]) = (importing[slot], NoGroup);
         }
     }
 
     /// <summary>The migrations that have begun and not ended.</summary>
     public IReadOnlyList<SlotBatch> Unfinished =>
-        Batches(Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] != Nobody)
+        Batches(Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] != NoGroup)
             .Select(slot => (slot, _owners[slot], _targets[slot])), haveBegun: true);
 
     /// <summary>The number of a group's slots, including those that are migrating away.</summary>
@@ -89,11 +89,11 @@ internal sealed class SlotPlan
         Enumerable.Range(0, KeySlot.Count).Where(slot => _targets[slot] == group);
 
     /// <summary>The migrations that give slots to a group.</summary>
-    public IReadOnlyList<SlotBatch> Give(IEnumerable<int> slots, int group) =>
+    public IReadOnlyList<SlotBatch> PlanMove(IEnumerable<int> slots, int group) =>
         Batches(slots.Where(slot => _owners[slot] != group).Select(slot => (slot, _owners[slot], group)));
 
     /// <summary>The fewest migrations that assign all slots in proportion to the weights.</summary>
-    public IReadOnlyList<SlotBatch> Spread(IReadOnlyList<double> weights)
+    public IReadOnlyList<SlotBatch> PlanRebalance(IReadOnlyList<double> weights)
     {
         double[] exact = [.. weights.Select(weight => KeySlot.Count * weight / weights.Sum())];
         int[] shares = [.. exact.Select(share => (int)share)];
@@ -111,7 +111,7 @@ internal sealed class SlotPlan
         for (int slot = KeySlot.Count - 1; slot >= 0; slot--)
         {
             int owner = _owners[slot];
-            if (owner == Nobody || surplus[owner]-- > 0)
+            if (owner == NoGroup || surplus[owner]-- > 0)
                 free.Add((slot, owner));
         }
 
@@ -131,7 +131,7 @@ internal sealed class SlotPlan
     public void Begin(SlotBatch batch) => Set(batch, batch.From, batch.To);
 
     /// <summary>Assigns the slots to the target.</summary>
-    public void End(SlotBatch batch) => Set(batch, batch.To, Nobody);
+    public void End(SlotBatch batch) => Set(batch, batch.To, NoGroup);
 
     /// <summary>A group's ranges. Those in migration get the given session.</summary>
     public IReadOnlyList<SlotRange> RangesOf(int group, long session)
@@ -141,7 +141,7 @@ internal sealed class SlotPlan
         {
             SlotRole role = _targets[slot] == group ? SlotRole.Importing
                 : _owners[slot] != group ? default
-                : _targets[slot] == Nobody ? SlotRole.Stable
+                : _targets[slot] == NoGroup ? SlotRole.Stable
                 : SlotRole.Migrating;
             if (role != default)
                 SlotRange.Add(ranges, slot, role, role == SlotRole.Stable ? 0 : session);
@@ -153,7 +153,7 @@ internal sealed class SlotPlan
     /// <summary>
     /// The arguments of RAFT.SHARDGROUP REPLACE for this plan, with the ids and nodes of the given groups.
     /// </summary>
-    public IReadOnlyList<string> Words(IReadOnlyList<ShardGroup> groups, long session)
+    public IReadOnlyList<string> ToReplaceArguments(IReadOnlyList<ShardGroup> groups, long session)
     {
         List<string> words = [Text(groups.Count)];
         foreach ((int number, ShardGroup group) in groups.Index())

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 internal static class SlotText
 {
     /// <summary>Joins slots, given in ascending order, into ranges.</summary>
-    public static IReadOnlyList<string> Of(IEnumerable<int> slots)
+    public static IReadOnlyList<string> Format(IEnumerable<int> slots)
     {
         List<SlotRange> ranges = [];
         foreach (int slot in slots)
@@ -18,7 +18,7 @@ internal static class SlotText
 
     /// <summary>Parses ranges, and skips migration markers such as [42->-…].</summary>
     /// <exception cref="FormatException">A range is invalid.</exception>
-    public static IReadOnlyList<SlotRange> Ranges(IEnumerable<string> slots, SlotRole role) =>
+    public static IReadOnlyList<SlotRange> ParseRanges(IEnumerable<string> slots, SlotRole role) =>
     [
         .. from text in slots
            where text[0] != '['

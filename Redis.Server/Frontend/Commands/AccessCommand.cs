@@ -10,7 +10,7 @@ internal static class AccessCommand
     [
         new LocalCommand("raft.access", 1, Flags, AclCategories.None, (client, _, reply) =>
         {
-            IReadOnlyList<string> words = client.Services.Access.Own.Words;
+            IReadOnlyList<string> words = client.Services.Access.LocalSummary.Words;
             reply.ArrayHeader(words.Count);
             foreach (string word in words)
                 reply.BulkString(System.Text.Encoding.ASCII.GetBytes(word));

@@ -23,32 +23,32 @@ internal static class AclCommands
         [
             SetUser,
             DelUser,
-            new LocalCommand("getuser", 3, Admin, AclCategories.None, Get) { IsTransparent = true },
-            new LocalCommand("list", 2, Admin, AclCategories.None, List) { IsTransparent = true },
-            new LocalCommand("users", 2, Admin, AclCategories.None, Users) { IsTransparent = true },
+            new LocalCommand("getuser", 3, Admin, AclCategories.None, Get) { AllowsPipelining = true },
+            new LocalCommand("list", 2, Admin, AclCategories.None, List) { AllowsPipelining = true },
+            new LocalCommand("users", 2, Admin, AclCategories.None, Users) { AllowsPipelining = true },
             new LocalCommand("whoami", 2, Anyone, AclCategories.None,
                 (client, _, reply) =>
-                    reply.BulkString(AclText.Bytes(client.Session.User.Name))) { IsTransparent = true },
-            new LocalCommand("cat", -2, Anyone, AclCategories.None, Categories) { IsTransparent = true },
-            new LocalCommand("genpass", -2, Anyone, AclCategories.None, GeneratePassword) { IsTransparent = true },
-            new LocalCommand("dryrun", -4, Admin, AclCategories.None, DryRun) { IsTransparent = true },
+                    reply.BulkString(AclText.Bytes(client.Session.User.Name))) { AllowsPipelining = true },
+            new LocalCommand("cat", -2, Anyone, AclCategories.None, Categories) { AllowsPipelining = true },
+            new LocalCommand("genpass", -2, Anyone, AclCategories.None, GeneratePassword) { AllowsPipelining = true },
+            new LocalCommand("dryrun", -4, Admin, AclCategories.None, DryRun) { AllowsPipelining = true },
             new LocalCommand("log", -2, Admin, AclCategories.None, AclLogCommand.Run),
             new LocalCommand("load", 2, Admin, AclCategories.None, AclFileCommands.Load),
             new LocalCommand("save", 2, Admin, AclCategories.None, AclFileCommands.Save),
-            HelpRow.Of("ACL"),
+            HelpSubcommand.Create("ACL"),
         ]),
     ];
 
     private static void Set(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         UserDirectory users = client.Services.Users;
-        string name = AclText.Of(args[2]);
+        string name = AclText.Decode(args[2]);
         AclRules rules = users.Rules;
         if (!AclRules.IsValidName(args[2]))
         {
             reply.Error(AclRules.InvalidName);
         }
-        else if (rules.Apply(users.Find(name)?.Rights ?? rules.NewUser(), AclText.Of(args, 3), out AclRights rights)
+        else if (rules.Apply(users.Find(name)?.Rights ?? rules.NewUser(), AclText.Decode(args, 3), out AclRights rights)
             is { } error)
         {
             reply.Error($"ERR {error}");
@@ -65,7 +65,7 @@ internal static class AclCommands
         int deleted = 0;
         for (int i = 2; i < args.Count; i++)
         {
-            if (AclText.Of(args[i]) == UserDirectory.DefaultName)
+            if (AclText.Decode(args[i]) == UserDirectory.DefaultName)
             {
                 reply.Error(AclRules.CannotRemoveDefault);
                 return;
@@ -73,7 +73,7 @@ internal static class AclCommands
         }
 
         for (int i = 2; i < args.Count; i++)
-            deleted += client.Services.Users.DeleteLocal(AclText.Of(args[i])) ? 1 : 0;
+            deleted += client.Services.Users.DeleteLocal(AclText.Decode(args[i])) ? 1 : 0;
 
         reply.Integer(deleted);
     }
@@ -157,7 +157,7 @@ internal static class AclCommands
             return;
         }
 
-        string wanted = AclText.Of(args[2]);
+        string wanted = AclText.Decode(args[2]);
         AclCategories category = CommandInfo.Categories.FirstOrDefault(
             one => one.Name.Equals(wanted, StringComparison.OrdinalIgnoreCase)).Category;
         if (category == AclCategories.None && !UnimplementedCommands.AreNamedBy($"+@{wanted}"))

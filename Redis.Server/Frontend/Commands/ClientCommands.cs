@@ -28,7 +28,7 @@ internal static class ClientCommands
             new LocalCommand("setinfo", 4, Connection, AclCategories.Connection, SetInfo),
             new LocalCommand("info", 2, Connection, AclCategories.Connection,
                 (client, _, reply) =>
-                    reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(ClientDescription.Of(client) + "\n"))),
+                    reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(ClientDescription.Describe(client) + "\n"))),
             new LocalCommand("list", -2, Connection | CommandFlags.Admin, AclCategories.Connection, List),
             new LocalCommand("kill", -3, Connection | CommandFlags.Admin, AclCategories.Connection, Kill),
             Unblock,
@@ -43,7 +43,7 @@ internal static class ClientCommands
             new LocalCommand("no-evict", 3, Connection | CommandFlags.Admin, AclCategories.Connection, SetNoEvict),
             new LocalCommand("no-touch", 3, Connection, AclCategories.Connection, SetNoTouch),
             new LocalCommand("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Connection,
-                (_, _, reply) => HelpReply.Write(reply, "CLIENT")) { IsTransparent = true },
+                (_, _, reply) => HelpReply.Write(reply, "CLIENT")) { AllowsPipelining = true },
             .. TrackingCommands.Rows,
         ]),
     ];
@@ -99,7 +99,7 @@ internal static class ClientCommands
         client.Session.IsExemptFromEviction = ParseOnOff(args, reply, client.Session.IsExemptFromEviction);
 
     private static void SetNoTouch(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        client.Requests.LeavesAccessTimes = ParseOnOff(args, reply, client.Requests.LeavesAccessTimes);
+        client.Requests.IsNoTouch = ParseOnOff(args, reply, client.Requests.IsNoTouch);
 
     private static bool ParseOnOff(CommandArgs args, RespWriter reply, bool before)
     {
@@ -155,7 +155,7 @@ internal static class ClientCommands
 
         StringBuilder text = new();
         foreach (ClientConnection one in chosen)
-            text.Append(ClientDescription.Of(one)).Append('\n');
+            text.Append(ClientDescription.Describe(one)).Append('\n');
 
         reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(text.ToString()));
     }

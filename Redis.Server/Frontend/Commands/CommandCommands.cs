@@ -11,7 +11,7 @@ internal static class CommandCommands
     [
         new LocalCommand("command", -1, Flags, AclCategories.Connection, From(CommandIntrospection.All))
         {
-            IsTransparent = true,
+            AllowsPipelining = true,
             InScript = FromScript(CommandIntrospection.All),
             Subcommands =
             [
@@ -28,7 +28,7 @@ internal static class CommandCommands
 
     private static LocalCommand Row(string name, int arity, Handler handler) =>
         new(name, arity, Flags, AclCategories.Connection, From(handler))
-        { IsTransparent = true, InScript = FromScript(handler) };
+        { AllowsPipelining = true, InScript = FromScript(handler) };
 
     private static LocalReplyHandler From(Handler handler) =>
         (client, args, reply) => handler(client.Commands, args, reply);

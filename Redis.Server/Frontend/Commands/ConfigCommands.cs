@@ -14,7 +14,7 @@ internal static class ConfigCommands
             new LocalCommand("set", -4, Admin, AclCategories.None, Set),
             new LocalCommand("rewrite", 2, Admin, AclCategories.None, Rewrite),
             new LocalCommand("resetstat", 2, Admin, AclCategories.None, ResetStatistics),
-            HelpRow.Of("CONFIG"),
+            HelpSubcommand.Create("CONFIG"),
         ]),
     ];
 
@@ -47,7 +47,7 @@ internal static class ConfigCommands
             pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
 
         ServerOptions options = client.Services.Options;
-        if (options.Table.Set(pairs, client.Has(options.Security.ProtectedConfigs)) is { } refusal)
+        if (options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs)) is { } refusal)
             reply.Error(ByteText.Encode(refusal));
         else
             reply.Ok();

@@ -16,14 +16,14 @@ internal static class ConnectionCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("ping", -1, CommandFlags.Fast, AclCategories.Connection, Ping) { IsTransparent = true,
+        new LocalCommand("ping", -1, CommandFlags.Fast, AclCategories.Connection, Ping) { AllowsPipelining = true,
             IsAllowedToSubscribers = true },
         new LocalCommand("echo", 2, Always, AclCategories.Connection,
-            (_, args, reply) => reply.BulkString(args[1])) { IsTransparent = true },
+            (_, args, reply) => reply.BulkString(args[1])) { AllowsPipelining = true },
         new LocalCommand("select", 2, Always, AclCategories.Connection, Select)
         {
-            IsTransparent = true,
-            OnArrival = SelectAhead,
+            AllowsPipelining = true,
+            OnArrival = SelectOnArrival,
             Handler = DatabaseCommands.Select,
             Traits = CommandTraits.Selects,
         },
@@ -99,7 +99,7 @@ internal static class ConnectionCommands
     /// Applies SELECT on arrival, so that the requests pipelined after it use the new database. Returns an error reply,
     /// or null.
     /// </summary>
-    private static byte[]? SelectAhead(ClientConnection client, CommandArgs args)
+    private static byte[]? SelectOnArrival(ClientConnection client, CommandArgs args)
     {
         if (!Numbers.TryParseInteger(args[1], out long number) || !IsDatabase(client, number)
             || (number > 0 && client.Services.Topology is not null))
@@ -145,10 +145,10 @@ internal static class ConnectionCommands
         AclUser? node = client.Services.NodeLogin.Find(user, password);
         if ((client.Services.Users.Authenticate(user, password) ?? node) is not { } account)
         {
-            client.Services.Refusals.LogLogin(client.Session.Address, AclText.Of(user));
+            client.Services.PeerRefusalLog.LogLogin(client.Session.Address, AclText.Decode(user));
             client.Services.AclLog.Add(
                 new AclLogEntry(AclReason.Auth, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel,
-                    AclText.Of(command), AclText.Of(user), ClientDescription.Of(client)));
+                    AclText.Decode(command), AclText.Decode(user), ClientDescription.Describe(client)));
             reply.Error("WRONGPASS invalid username-password pair or user is disabled."u8);
             return false;
         }
@@ -156,7 +156,7 @@ internal static class ConnectionCommands
         client.Session.IsAuthenticated = true;
         client.Session.AdmittedAt = 0;
         client.Session.Login = new ClientLogin(account, AclPassword.Hash(password), client.Services.Users.Table);
-        client.Session.Node = node;
+        client.Session.PeerUser = node;
         return true;
     }
 
@@ -231,7 +231,7 @@ internal static class ConnectionCommands
         reply.BulkString("server"u8);
         reply.BulkString("redis"u8);
         reply.BulkString("version"u8);
-        reply.BulkString(RedisVersion.Of(client.Services.Host.GroupVersion));
+        reply.BulkString(RedisVersion.ForClients(client.Services.Host.GroupVersion));
         reply.BulkString("proto"u8);
         reply.Integer(version);
         reply.BulkString("id"u8);
@@ -261,10 +261,10 @@ internal static class ConnectionCommands
         client.Requests.ReplyMode = ReplyMode.On;
         reply.IsMuted = client.Requests.IsMuted;
         client.Session.IsExemptFromEviction = false;
-        client.Requests.LeavesAccessTimes = false;
+        client.Requests.IsNoTouch = false;
         client.Session.Name = "";
         client.Session.Login = client.Services.Users.Anonymous;
-        client.Session.Node = null;
+        client.Session.PeerUser = null;
         client.Services.Admit(client.Session);
         client.Requests.AllowsFollowerReads = false;
         client.Requests.Database = 0;

@@ -10,7 +10,7 @@ internal static class HotKeysCommands
         new("hotkeys", -2, CommandFlags.None, AclCategories.None,
         [
             new LocalCommand("get", 2, Admin, AclCategories.None, Get),
-            HelpRow.Of("HOTKEYS"),
+            HelpSubcommand.Create("HOTKEYS"),
             new LocalCommand("reset", 2, Admin, AclCategories.None, Reset),
             new LocalCommand("start", -2, Admin, AclCategories.None, Start),
             new LocalCommand("stop", 2, Admin, AclCategories.None, Stop),

@@ -32,12 +32,12 @@ internal sealed class LocalCommand : Command
         : base(name, arity, flags | CommandFlags.Local, categories, handler: null, keys) => Run = run;
 
     /// <summary>Creates a command that does not depend on the client, so that scripts can call it too.</summary>
-    public static LocalCommand OfNode(string name, int arity, CommandFlags flags, AclCategories categories,
-        NodeReplyHandler run, bool isTransparent = false) =>
+    public static LocalCommand ClientIndependent(string name, int arity, CommandFlags flags, AclCategories categories,
+        NodeReplyHandler run, bool allowsPipelining = false) =>
         new(name, arity, flags, categories, (client, args, reply) => run(client.Services, args, reply))
         {
             InScript = run,
-            IsTransparent = isTransparent,
+            AllowsPipelining = allowsPipelining,
         };
 
     public LocalHandler Run { get; }
@@ -62,7 +62,7 @@ internal sealed class LocalCommand : Command
     /// Whether the command leaves the user, the protocol and the options unchanged. If so, the requests pipelined after
     /// it can be checked without waiting for its reply.
     /// </summary>
-    public bool IsTransparent { get; init; }
+    public bool AllowsPipelining { get; init; }
 
     /// <summary>
     /// Runs on arrival, to apply the command's effect on the requests pipelined after it. Returns an error reply, or

@@ -9,14 +9,14 @@ internal static class MemoryCommands
     [
         new("memory", -2, CommandFlags.None, AclCategories.None,
         [
-            LocalCommand.OfNode("doctor", 2, CommandFlags.None, AclCategories.None,
+            LocalCommand.ClientIndependent("doctor", 2, CommandFlags.None, AclCategories.None,
                 (services, _, reply) => reply.VerbatimString("txt"u8,
                     Encoding.ASCII.GetBytes(MemoryDoctor.Report(new MemoryUsage(services))))),
-            HelpRow.Of("MEMORY"),
-            LocalCommand.OfNode("malloc-stats", 2, CommandFlags.None, AclCategories.None,
+            HelpSubcommand.Create("MEMORY"),
+            LocalCommand.ClientIndependent("malloc-stats", 2, CommandFlags.None, AclCategories.None,
                 (_, _, reply) => reply.BulkString("Stats not supported for the current allocator"u8)),
-            LocalCommand.OfNode("purge", 2, CommandFlags.None, AclCategories.None, Purge),
-            LocalCommand.OfNode("stats", 2, CommandFlags.None, AclCategories.None, Stats),
+            LocalCommand.ClientIndependent("purge", 2, CommandFlags.None, AclCategories.None, Purge),
+            LocalCommand.ClientIndependent("stats", 2, CommandFlags.None, AclCategories.None, Stats),
             new Command("usage", -3, CommandFlags.ReadOnly, AclCategories.None, Usage, Keys.At(2, KeyFlags.ReadOnly))
             { Traits = CommandTraits.NodeLocalReply },
         ]),
@@ -60,68 +60,68 @@ internal static class MemoryCommands
     {
         MemoryUsage memory = new(services);
         Keyspace[] used = [.. services.Databases.Used.ToArray().Where(static keyspace => keyspace.Count > 0)];
-        reply.MapHeader(35 + used.Length + (memory.OnceAnswers > 0 ? 1 : 0));
-        Number(reply, "peak.allocated", memory.Peak);
-        Number(reply, "total.allocated", memory.Used);
-        Number(reply, "startup.allocated", 0);
-        Number(reply, "replication.backlog", memory.LogCache);
-        Number(reply, "replica.fullsync.buffer", 0);
-        Number(reply, "clients.slaves", 0);
-        Number(reply, "clients.normal", memory.Clients);
-        Number(reply, "clients.normal.shared", 0);
-        Number(reply, "clients.normal.unshared", memory.Clients);
-        Number(reply, "cluster.links", 0);
-        Number(reply, "aof.buffer", 0);
-        Number(reply, "lua.caches", memory.CachedScripts);
-        Number(reply, "functions.caches", memory.Functions);
-        Number(reply, "script.VMs", services.Scripts.EngineBytes);
-        if (memory.OnceAnswers > 0)
-            Number(reply, "once.answers", memory.OnceAnswers);
+        reply.MapHeader(35 + used.Length + (memory.StoredReplyBytes > 0 ? 1 : 0));
+        WriteInteger(reply, "peak.allocated", memory.Peak);
+        WriteInteger(reply, "total.allocated", memory.Used);
+        WriteInteger(reply, "startup.allocated", 0);
+        WriteInteger(reply, "replication.backlog", memory.LogCache);
+        WriteInteger(reply, "replica.fullsync.buffer", 0);
+        WriteInteger(reply, "clients.slaves", 0);
+        WriteInteger(reply, "clients.normal", memory.Clients);
+        WriteInteger(reply, "clients.normal.shared", 0);
+        WriteInteger(reply, "clients.normal.unshared", memory.Clients);
+        WriteInteger(reply, "cluster.links", 0);
+        WriteInteger(reply, "aof.buffer", 0);
+        WriteInteger(reply, "lua.caches", memory.CachedScripts);
+        WriteInteger(reply, "functions.caches", memory.Functions);
+        WriteInteger(reply, "script.VMs", services.Scripts.EngineBytes);
+        if (memory.StoredReplyBytes > 0)
+            WriteInteger(reply, "once.answers", memory.StoredReplyBytes);
 
         foreach (Keyspace keyspace in used)
         {
             reply.BulkString($"db.{keyspace.Number}");
             reply.MapHeader(3);
-            Number(reply, "overhead.hashtable.main", keyspace.TableBytes);
-            Number(reply, "overhead.hashtable.expires", 0);
-            Number(reply, "overhead.hashtable.slot-to-keys", 0);
+            WriteInteger(reply, "overhead.hashtable.main", keyspace.TableBytes);
+            WriteInteger(reply, "overhead.hashtable.expires", 0);
+            WriteInteger(reply, "overhead.hashtable.slot-to-keys", 0);
         }
 
-        Number(reply, "overhead.db.hashtable.lut", services.Databases.TableBytes);
-        Number(reply, "overhead.db.hashtable.rehashing", 0);
-        Number(reply, "overhead.total", memory.Overhead);
-        Number(reply, "db.dict.rehashing.count", 0);
-        Number(reply, "keys.count", memory.Keys);
-        Number(reply, "keys.bytes-per-key", memory.Keys > 0 ? memory.Used / memory.Keys : 0);
-        Number(reply, "dataset.bytes", memory.Dataset);
-        Share(reply, "dataset.percentage", 100.0 * memory.Dataset, memory.Used);
-        Share(reply, "peak.percentage", 100.0 * memory.Used, memory.Peak);
+        WriteInteger(reply, "overhead.db.hashtable.lut", services.Databases.TableBytes);
+        WriteInteger(reply, "overhead.db.hashtable.rehashing", 0);
+        WriteInteger(reply, "overhead.total", memory.Overhead);
+        WriteInteger(reply, "db.dict.rehashing.count", 0);
+        WriteInteger(reply, "keys.count", memory.Keys);
+        WriteInteger(reply, "keys.bytes-per-key", memory.Keys > 0 ? memory.Used / memory.Keys : 0);
+        WriteInteger(reply, "dataset.bytes", memory.Dataset);
+        WriteRatio(reply, "dataset.percentage", 100.0 * memory.Dataset, memory.Used);
+        WriteRatio(reply, "peak.percentage", 100.0 * memory.Used, memory.Peak);
         WriteHeap(memory, reply);
     }
 
     private static void WriteHeap(MemoryUsage memory, RespWriter reply)
     {
-        Number(reply, "allocator.allocated", memory.Allocated);
-        Number(reply, "allocator.active", memory.Committed);
-        Number(reply, "allocator.resident", memory.Committed);
-        Number(reply, "allocator.muzzy", 0);
-        Share(reply, "allocator-fragmentation.ratio", memory.Committed, memory.Allocated);
-        Number(reply, "allocator-fragmentation.bytes", memory.Committed - memory.Allocated);
-        Share(reply, "allocator-rss.ratio", 1, 1);
-        Number(reply, "allocator-rss.bytes", 0);
-        Share(reply, "rss-overhead.ratio", memory.Resident, memory.Committed);
-        Number(reply, "rss-overhead.bytes", memory.Resident - memory.Committed);
-        Share(reply, "fragmentation", memory.Resident, memory.Used);
-        Number(reply, "fragmentation.bytes", memory.Resident - memory.Used);
+        WriteInteger(reply, "allocator.allocated", memory.Allocated);
+        WriteInteger(reply, "allocator.active", memory.Committed);
+        WriteInteger(reply, "allocator.resident", memory.Committed);
+        WriteInteger(reply, "allocator.muzzy", 0);
+        WriteRatio(reply, "allocator-fragmentation.ratio", memory.Committed, memory.Allocated);
+        WriteInteger(reply, "allocator-fragmentation.bytes", memory.Committed - memory.Allocated);
+        WriteRatio(reply, "allocator-rss.ratio", 1, 1);
+        WriteInteger(reply, "allocator-rss.bytes", 0);
+        WriteRatio(reply, "rss-overhead.ratio", memory.Resident, memory.Committed);
+        WriteInteger(reply, "rss-overhead.bytes", memory.Resident - memory.Committed);
+        WriteRatio(reply, "fragmentation", memory.Resident, memory.Used);
+        WriteInteger(reply, "fragmentation.bytes", memory.Resident - memory.Used);
     }
 
-    private static void Number(RespWriter reply, string name, long value)
+    private static void WriteInteger(RespWriter reply, string name, long value)
     {
         reply.BulkString(name);
         reply.Integer(value);
     }
 
-    private static void Share(RespWriter reply, string name, double part, double whole)
+    private static void WriteRatio(RespWriter reply, string name, double part, double whole)
     {
         reply.BulkString(name);
         reply.Double(whole == 0 ? 0 : part / whole);

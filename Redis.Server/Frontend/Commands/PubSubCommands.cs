@@ -18,12 +18,12 @@ internal static class PubSubCommands
                 (services, args, reply) => List(services, args, reply, SubscriptionKind.ShardChannel)),
             Row("shardnumsub", -2,
                 (services, args, reply) => CountSubscribers(services, args, reply, SubscriptionKind.ShardChannel)),
-            HelpRow.Of("PUBSUB"),
+            HelpSubcommand.Create("PUBSUB"),
         ]),
     ];
 
     private static LocalCommand Row(string name, int arity, NodeReplyHandler run) =>
-        LocalCommand.OfNode(name, arity, Flags, AclCategories.None, run, isTransparent: true);
+        LocalCommand.ClientIndependent(name, arity, Flags, AclCategories.None, run, allowsPipelining: true);
 
     private static void List(ClientServices services, CommandArgs args, RespWriter reply, SubscriptionKind kind)
     {

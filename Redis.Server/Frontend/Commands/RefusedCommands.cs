@@ -12,7 +12,7 @@ internal static class RefusedCommands
         new("module", -2, CommandFlags.None, AclCategories.None,
         [
             new LocalCommand("list", 2, Admin, AclCategories.None, List),
-            HelpRow.Of("MODULE"),
+            HelpSubcommand.Create("MODULE"),
             Row("load", -3, Admin | CommandFlags.NoAsyncLoading, Modules),
             Row("loadex", -3, Admin | CommandFlags.NoAsyncLoading, Modules),
             Row("unload", 3, Admin | CommandFlags.NoAsyncLoading, Modules),

@@ -29,7 +29,7 @@ internal static class SaveCommands
                 return true;
             },
         },
-        LocalCommand.OfNode("lastsave", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale,
+        LocalCommand.ClientIndependent("lastsave", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale,
             AclCategories.Admin | AclCategories.Dangerous,
             (services, _, reply) => reply.Integer(services.Host.Snapshots.LastTakenAt.ToUnixTimeSeconds())),
     ];

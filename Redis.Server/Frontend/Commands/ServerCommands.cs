@@ -12,7 +12,7 @@ internal static class ServerCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new LocalCommand("time", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale, AclCategories.None,
-            Time) { IsTransparent = true },
+            Time) { AllowsPipelining = true },
         new LocalCommand("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, Info)
         {
             InScript = (services, args, reply) =>
@@ -21,7 +21,7 @@ internal static class ServerCommands
         new LocalCommand("role", 1,
             CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
             AclCategories.Admin | AclCategories.Dangerous, Role),
-        LocalCommand.OfNode("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, Lolwut),
+        LocalCommand.ClientIndependent("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, Lolwut),
         new LocalCommand("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
             Shutdown),
     ];
@@ -37,7 +37,7 @@ internal static class ServerCommands
     /// <summary>LOLWUT, with only the version line.</summary>
     private static void Lolwut(ClientServices services, CommandArgs args, RespWriter reply)
     {
-        string line = $"Redis ver. {RedisVersion.Of(services.Host.GroupVersion)}\n";
+        string line = $"Redis ver. {RedisVersion.ForClients(services.Host.GroupVersion)}\n";
         if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
             reply.Error(Errors.NotInteger);
         else

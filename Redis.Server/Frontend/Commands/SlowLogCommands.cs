@@ -10,11 +10,11 @@ internal static class SlowLogCommands
     [
         new("slowlog", -2, CommandFlags.None, AclCategories.None,
         [
-            LocalCommand.OfNode("get", -2, Admin, AclCategories.None, Get),
-            LocalCommand.OfNode("len", 2, Admin, AclCategories.None,
+            LocalCommand.ClientIndependent("get", -2, Admin, AclCategories.None, Get),
+            LocalCommand.ClientIndependent("len", 2, Admin, AclCategories.None,
                 (services, _, reply) => reply.Integer(services.Meter.SlowLog.Count)),
-            LocalCommand.OfNode("reset", 2, Admin, AclCategories.None, Reset),
-            HelpRow.Of("SLOWLOG"),
+            LocalCommand.ClientIndependent("reset", 2, Admin, AclCategories.None, Reset),
+            HelpSubcommand.Create("SLOWLOG"),
         ]),
     ];
 

@@ -28,7 +28,7 @@ internal static class SubscribeCommands
         {
             IsForbiddenInMulti = true,
             IsAllowedToSubscribers = true,
-            Traits = CommandTraits.NamesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.NamesPatterns : 0),
+            Traits = CommandTraits.TakesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.TakesChannelPatterns : 0),
         };
 
     private static LocalCommand UnsubscribeRow(
@@ -62,7 +62,7 @@ internal static class SubscribeCommands
             return true;
         }
 
-        client.Services.SubscriptionStarts.Add(client, late =>
+        client.Services.SubscriptionBarrier.Add(client, late =>
         {
             if (LateRefusal(client, names, kind) is { } error)
                 late.Error(error);
@@ -85,7 +85,7 @@ internal static class SubscribeCommands
         if (Array.Find(names, name => !rights.AllowsChannel(name, kind == SubscriptionKind.Pattern)) is not { } denied)
             return null;
 
-        client.Local.OnDenied(AclReason.Channel, AclContext.TopLevel, AclText.Of(denied));
+        client.Local.OnDenied(AclReason.Channel, AclContext.TopLevel, AclText.Decode(denied));
         return "NOPERM No permissions to access a channel";
     }
 

@@ -178,7 +178,7 @@ internal static class TrackingCommands
         }
         else
         {
-            session.IsCachingGiven = true;
+            session.HasCachingCommand = true;
             reply.Ok();
         }
     }
@@ -190,9 +190,9 @@ internal static class TrackingCommands
         {
             AddIf(flags, session.Has(TrackingModes.Broadcast), "bcast");
             AddIf(flags, session.Has(TrackingModes.OptIn), "optin");
-            AddIf(flags, session.Has(TrackingModes.OptIn) && session.IsCachingGiven, "caching-yes");
+            AddIf(flags, session.Has(TrackingModes.OptIn) && session.HasCachingCommand, "caching-yes");
             AddIf(flags, session.Has(TrackingModes.OptOut), "optout");
-            AddIf(flags, session.Has(TrackingModes.OptOut) && session.IsCachingGiven, "caching-no");
+            AddIf(flags, session.Has(TrackingModes.OptOut) && session.HasCachingCommand, "caching-no");
             AddIf(flags, session.Has(TrackingModes.NoLoop), "noloop");
             AddIf(flags, session.IsRedirectBroken, "broken_redirect");
         }

@@ -43,7 +43,7 @@ internal static class WaitCommands
 
     private static bool Wait(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (TryParse(client, args, reply, out Wanted wanted))
+        if (TryParse(client, args, reply, out WaitCondition wanted))
             return Begin(client, wanted, reply);
 
         client.Requests.Wait = null;
@@ -53,13 +53,13 @@ internal static class WaitCommands
     /// <summary>Inside MULTI the command replies immediately.</summary>
     private static bool WaitInTransaction(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (TryParse(client, args, reply, out Wanted wanted))
+        if (TryParse(client, args, reply, out WaitCondition wanted))
             wanted.Reply(reply, Count(client, wanted));
 
         return true;
     }
 
-    private static bool Begin(ClientConnection client, Wanted wanted, RespWriter reply)
+    private static bool Begin(ClientConnection client, WaitCondition wanted, RespWriter reply)
     {
         (bool IsLocal, int Others) has = Count(client, wanted);
         if (wanted.IsMetBy(has))
@@ -74,7 +74,7 @@ internal static class WaitCommands
         return false;
     }
 
-    private static async Task WaitAsync(ClientConnection client, Wanted wanted,
+    private static async Task WaitAsync(ClientConnection client, WaitCondition wanted,
         TaskCompletionSource<UnblockReason> unblocked)
     {
         (bool IsLocal, int Others) has;
@@ -96,7 +96,7 @@ internal static class WaitCommands
         });
     }
 
-    private static (bool IsLocal, int Others) Count(ClientConnection client, Wanted wanted)
+    private static (bool IsLocal, int Others) Count(ClientConnection client, WaitCondition wanted)
     {
         (bool isLocal, int others) = client.Services.Host.Consensus.CountCopies(wanted.Index);
         int external =
@@ -104,7 +104,7 @@ internal static class WaitCommands
         return (isLocal, others + external);
     }
 
-    private static bool TryParse(ClientConnection client, CommandArgs args, RespWriter reply, out Wanted wanted)
+    private static bool TryParse(ClientConnection client, CommandArgs args, RespWriter reply, out WaitCondition wanted)
     {
         IServerHost host = client.Services.Host;
         wanted = default;
@@ -121,7 +121,7 @@ internal static class WaitCommands
         long deadline = arguments.Timeout == 0 ? long.MaxValue
             : Platform.TickCount + Math.Min(arguments.Timeout, long.MaxValue / 2);
         long offset = client.Services.ExternalReplication?.Offsets?.Last ?? 0;
-        wanted = new Wanted(arguments, deadline, host.ApplyLoop.AppliedIndex, offset);
+        wanted = new WaitCondition(arguments, deadline, host.ApplyLoop.AppliedIndex, offset);
         return true;
     }
 
@@ -129,10 +129,10 @@ internal static class WaitCommands
     /// The condition to wait for: enough members have the entry at Index on disk, or external replicas have reached
     /// Offset.
     /// </summary>
-    private readonly record struct Wanted(WaitArguments Arguments, long Deadline, long Index, long Offset)
+    private readonly record struct WaitCondition(WaitArguments Arguments, long Deadline, long Index, long Offset)
     {
         public bool IsMetBy((bool IsLocal, int Others) has) =>
-            has.Others >= Arguments.Others && (Arguments.Local == 0 || has.IsLocal);
+            has.Others >= Arguments.Replicas && (Arguments.Local == 0 || has.IsLocal);
 
         public void Reply(RespWriter reply, (bool IsLocal, int Others) has) =>
             Arguments.Reply(reply, has.IsLocal, has.Others);

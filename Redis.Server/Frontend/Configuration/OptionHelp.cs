@@ -34,7 +34,7 @@ internal static class OptionHelp
         output.WriteLine();
         output.WriteLine("Accepted as in Redis, without effect");
         output.WriteLine(
-            Fold(string.Join(' ', table.All.Where(o => o.Section == OptionSection.Accepted).Select(o => o.Name)),
+            WordWrap(string.Join(' ', table.All.Where(o => o.Section == OptionSection.Accepted).Select(o => o.Name)),
                 "  "));
     }
 
@@ -43,10 +43,10 @@ internal static class OptionHelp
         string initial = option.Name == "dir" ? "the current one" : option.DefaultText.Length > 0
             ? option.DefaultText : "empty";
         output.WriteLine($"  --{option.Name} <{option.Accepts}>  (default: {initial})");
-        output.WriteLine(Fold(option.Summary, "      "));
+        output.WriteLine(WordWrap(option.Summary, "      "));
     }
 
-    private static string Fold(string text, string indent)
+    private static string WordWrap(string text, string indent)
     {
         const int Width = 110;
         List<string> lines = [indent];

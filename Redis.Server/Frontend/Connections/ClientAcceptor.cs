@@ -71,7 +71,7 @@ internal sealed class ClientAcceptor(ClientServices services)
         }
         catch (CertificateRefusedException exception)
         {
-            services.Refusals.LogCertificate(address, exception.Reason);
+            services.PeerRefusalLog.LogCertificate(address, exception.Reason);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {

@@ -57,7 +57,7 @@ internal sealed class ClientConnection
     public ClientServices Services => _services;
 
     /// <summary>Whether an option such as enable-debug-command admits this client.</summary>
-    public bool Has(CommandAccess access) => access == CommandAccess.Yes
+    public bool IsAllowedBy(CommandAccess access) => access == CommandAccess.Yes
         || (access == CommandAccess.Local && ProtectedMode.IsLocal(_socket.Transport.Remote));
 
     /// <summary>Whether the connection uses TLS, and whether the client presented a certificate.</summary>
@@ -227,15 +227,15 @@ internal sealed class ClientConnection
     public bool IsReplica => _replica is not null;
 
     /// <summary>Turns the connection into a link from another node.</summary>
-    public void BecomePeer(InboundPeerHandshake introduction) => _peer = introduction;
+    public void BecomePeer(InboundPeerHandshake handshake) => _peer = handshake;
 
     /// <summary>Turns the connection into a replication stream, after SYNC or PSYNC.</summary>
     public void BecomeReplica(ReplicaHandler handler) => _replica = handler;
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
-    public void LogOutOfMemory(string something) => _services.Logger.LogWarning(
+    public void LogOutOfMemory(string purpose) => _services.Logger.LogWarning(
         "Client {Id} at {Address} closed: this node has no memory left for its {Something}. INFO memory shows what it may use as total_system_memory",
-        Session.Id, Session.Address, something);
+        Session.Id, Session.Address, purpose);
 
     /// <summary>Closes the connection because a request exceeds client-query-buffer-limit.</summary>
     public void CloseForQueryBufferLimit()

@@ -13,7 +13,7 @@ internal sealed class CrossProtocolScripting(ILogger logger)
 
     private long _warnedAt = -WarningIntervalMilliseconds;
 
-    public static bool Is(CommandArgs args) => args.Is(0, "post"u8) || args.Is(0, "host:"u8);
+    public static bool IsHttpRequest(CommandArgs args) => args.Is(0, "post"u8) || args.Is(0, "host:"u8);
 
     /// <summary>Logs a warning, at most once a minute. Thread-safe.</summary>
     public void LogWarning(string address)

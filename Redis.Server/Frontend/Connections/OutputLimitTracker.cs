@@ -8,14 +8,14 @@ internal sealed class OutputLimitTracker
     private long _beyondSoftSince = -1;
 
     /// <summary>
-    /// Whether <paramref name="waiting"/> bytes exceed the hard limit, or have exceeded the soft limit for too long.
+    /// Whether <paramref name="unsentBytes"/> bytes exceed the hard limit, or have exceeded the soft limit for too long.
     /// </summary>
-    public bool Exceeds(in OutputBufferLimit limit, long waiting)
+    public bool Exceeds(in OutputBufferLimit limit, long unsentBytes)
     {
-        if (waiting > limit.EffectiveHardLimit)
+        if (unsentBytes > limit.EffectiveHardLimit)
             return true;
 
-        if (limit.Soft == 0 || waiting <= limit.Soft)
+        if (limit.Soft == 0 || unsentBytes <= limit.Soft)
         {
             _beyondSoftSince = -1;
             return false;

@@ -19,7 +19,7 @@ internal static class EngineEntries
         runner.Apply(entry.Id.Position, entry.Time, client);
 
     public static void Observe(this CommandRunner runner, in LogEntry entry) =>
-        runner.Observe(entry.Id.Position, entry.Time, beginsTerm: entry.Type == EntryType.Noop);
+        runner.ApplyRaftEntry(entry.Id.Position, entry.Time, beginsTerm: entry.Type == EntryType.Noop);
 
     public static void Observe(this CommandContext context, ClusterConfiguration configuration) =>
         context.SetVoterCount(configuration.Members.Count(static member => member.IsVoter));

@@ -16,9 +16,9 @@ internal sealed record ReplicaStatus(string Host, int Port, string State, long O
 /// <param name="Last">The newest offset.</param>
 /// <param name="Applied">The offset that this node has applied.</param>
 /// <param name="BacklogSize">Bytes that are retained for replicas.</param>
-/// <param name="OfIndex">Converts a log index to an offset.</param>
+/// <param name="IndexToOffset">Converts a log index to an offset.</param>
 internal sealed record ReplicationOffsets(
-    string Id, long First, long Last, long Applied, long BacklogSize, Func<long, long> OfIndex);
+    string Id, long First, long Last, long Applied, long BacklogSize, Func<long, long> IndexToOffset);
 
 /// <summary>
 /// Replication with servers outside the Raft group, which a module may provide. INFO replication, ROLE and WAIT report

@@ -17,7 +17,7 @@ internal interface IShardRouter
     ITopology? Topology { get; }
 
     /// <summary>Called on the first member of a new cluster, once its first entry is committed.</summary>
-    Task OnFoundedAsync();
+    Task OnBootstrappedAsync();
 
     /// <summary>
     /// The route for a connection's next requests; null if they all go to this group. Network thread only.
@@ -61,12 +61,12 @@ internal interface IConnectionRoute
     bool IsRemote { get; }
 
     /// <summary>Whether the latest request must be answered before the next one is staged.</summary>
-    bool GoesAlone { get; }
+    bool MustDrainAfter { get; }
 
     /// <summary>
     /// Whether the latest WATCH or EXEC goes to a different group than the keys that are already watched.
     /// </summary>
-    bool IsCrossing { get; }
+    bool IsCrossShard { get; }
 
     /// <summary>Routes a request. Returns false if it must wait until all earlier requests are answered.</summary>
     /// <param name="args">The request.</param>

@@ -9,5 +9,5 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class ProposalIdPayload
 {
-    public static ProposalHeader Names { get; } = new([EntryPayload.ProposalId]);
+    public static ProposalHeader Header { get; } = new([EntryPayload.ProposalId]);
 }

@@ -34,7 +34,7 @@ internal static class MemoryDoctor
                 "It gives memory back to the system in the background; MEMORY PURGE makes it do so now.\n\n");
         }
 
-        if (memory.OnceAnswers > memory.Used / 4)
+        if (memory.StoredReplyBytes > memory.Used / 4)
         {
             issues.Append(
                 " * Stored answers: More than a quarter of the used memory holds answers to requests with a token (RAFT.ONCE). " +

@@ -42,7 +42,7 @@ internal static class MemoryInfo
             ("used_memory_functions", scripts.Libraries.Bytes),
             ("used_memory_scripts", scripts.Bytes),
             ("used_memory_scripts_human", InfoText.Human(scripts.Bytes)),
-            ("used_memory_once_answers", memory.OnceAnswers),
+            ("used_memory_once_answers", memory.StoredReplyBytes),
             ("number_of_once_answers", services.Databases.StoredReplies.Count),
             ("maxmemory", memory.Limit),
             ("maxmemory_human", InfoText.Human(memory.Limit)),

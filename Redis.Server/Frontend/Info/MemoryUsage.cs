@@ -14,8 +14,8 @@ internal sealed class MemoryUsage
         using Process process = Process.GetCurrentProcess();
         GCMemoryInfo heap = GC.GetGCMemoryInfo();
         Used = services.UsedMemory;
-        OnceAnswers = services.Databases.StoredReplies.MemoryBytes;
-        Overhead = services.Databases.TableBytes + services.Scripts.Bytes + OnceAnswers;
+        StoredReplyBytes = services.Databases.StoredReplies.MemoryBytes;
+        Overhead = services.Databases.TableBytes + services.Scripts.Bytes + StoredReplyBytes;
         Peak = Math.Max(services.Sampler.PeakMemory, Used);
         Keys = services.Databases.Count;
         Resident = process.WorkingSet64;
@@ -36,7 +36,7 @@ internal sealed class MemoryUsage
     public long Overhead { get; }
 
     /// <summary>The part of <see cref="Used"/> taken by the stored replies of RAFT.ONCE.</summary>
-    public long OnceAnswers { get; }
+    public long StoredReplyBytes { get; }
 
     /// <summary>The part of <see cref="Used"/> taken by keys and values.</summary>
     public long Dataset => Used - Overhead;

@@ -120,7 +120,7 @@ internal static class ReplicationInfo
             Last: status?.Cursors.Last ?? 0,
             services.Host.ApplyLoop.AppliedIndex,
             services.Host.Consensus.Read((_, log) => log.FileSize, 0L),
-            OfIndex: static index => index);
+            IndexToOffset: static index => index);
 
     private static (string Host, int Port) LeaderOf(RaftStatus? status) =>
         status?.Configuration.Find(status.Leader) is { } leader ? HostPort.Parse(leader.Address) : ("", 0);
@@ -131,7 +131,7 @@ internal static class ReplicationInfo
         {
             (string host, int port) = HostPort.Parse(peer.Address);
             yield return new ReplicaStatus(host, port, peer.SnapshotSize is null ? Online : "send_bulk",
-                offsets.OfIndex(peer.Match), (long)peer.Silence.TotalSeconds);
+                offsets.IndexToOffset(peer.Match), (long)peer.Silence.TotalSeconds);
         }
     }
 }

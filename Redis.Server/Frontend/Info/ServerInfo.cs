@@ -92,7 +92,7 @@ internal sealed class ServerInfo
     {
         long uptime = (Platform.UnixMilliseconds - _services.StartedAt) / 1000;
         InfoText.Section(text, "Server",
-            ("redis_version", RedisVersion.Of(_services.Host.GroupVersion)),
+            ("redis_version", RedisVersion.ForClients(_services.Host.GroupVersion)),
             ("redis_git_sha1", ServerVersion.GitSha1),
             ("redis_git_dirty", 0),
             ("redis_build_id", 0),
@@ -150,7 +150,7 @@ internal sealed class ServerInfo
             ("client_recent_max_output_buffer", output),
             ("blocked_clients", _services.Host.ApplyLoop.BlockedClients + _services.Pause.PausedClients
                 + _services.Clients.InAnyOrder.Count(client => client.Requests.Wait is not null)),
-            ("tracking_clients", _services.Invalidations.Clients),
+            ("tracking_clients", _services.Invalidations.ClientCount),
             ("pubsub_clients", _services.Clients.InAnyOrder.Count(client => client.Local.Subscriptions.Total > 0)),
             ("watching_clients", _services.Databases.Watchers),
             ("active_clients", _services.Clients.InAnyOrder.Count(

@@ -26,7 +26,7 @@ internal sealed class LogSink : IDisposable
     private readonly string? _path;
     private readonly Stream? _output;
     private readonly SystemLog? _system;
-    private Stream? _starter;
+    private Stream? _launcher;
     private readonly TimeProvider _clock;
 
     /// <summary>Logs to the configured log file, or to standard output.</summary>
@@ -44,7 +44,7 @@ internal sealed class LogSink : IDisposable
     public LogSink(string? path, TimeProvider clock, Stream? starter = null, SystemLog? system = null)
     {
         _system = system;
-        _starter = starter;
+        _launcher = starter;
         _path = path;
         _clock = clock;
         if (path is null)
@@ -121,8 +121,8 @@ internal sealed class LogSink : IDisposable
     {
         if (line == StartupFinished)
         {
-            Stream? starter = _starter;
-            _starter = null;
+            Stream? starter = _launcher;
+            _launcher = null;
             starter?.WriteByte(StartedMark);
             starter?.Dispose();
             return;
@@ -138,7 +138,7 @@ internal sealed class LogSink : IDisposable
             file.Write(line);
         }
 
-        _starter?.Write(line);
+        _launcher?.Write(line);
     }
 
     private static FileStream OpenFile(string path) =>

@@ -3,12 +3,12 @@ namespace Redis.Server.Frontend;
 /// <summary>Recognizes the errors with which a peer refuses a login.</summary>
 internal static class LoginRefusal
 {
-    public static bool Is(string reply) => reply.Split(' ')[0] is "NOAUTH" or "WRONGPASS" or "NOPERM";
+    public static bool IsLoginError(string reply) => reply.Split(' ')[0] is "NOAUTH" or "WRONGPASS" or "NOPERM";
 
     /// <summary>
     /// If the reply is a login error, appends advice on which options to check. Other replies are returned unchanged.
     /// </summary>
-    public static string Explain(string reply) => Is(reply)
+    public static string Explain(string reply) => IsLoginError(reply)
         ? $"{reply.TrimEnd('.')}: set raft.cluster-password, and raft.cluster-user if there is one, as on the other nodes"
         : reply;
 }

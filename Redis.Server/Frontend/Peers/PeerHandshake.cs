@@ -37,7 +37,7 @@ internal static class PeerHandshake
     /// The prefix of the error that tells a node that it has been removed. Peers parse this text, so it must not
     /// change.
     /// </summary>
-    public const string Removed = "ERR removed from the cluster";
+    public const string RemovedErrorPrefix = "ERR removed from the cluster";
 
     private const int MaxReplyLength = 4096;
 
@@ -99,7 +99,7 @@ internal static class PeerHandshake
             if (!reply.StartsWith("+OK", StringComparison.Ordinal))
             {
                 string reason = reply.TrimStart('-');
-                throw reason.StartsWith(Removed, StringComparison.Ordinal)
+                throw reason.StartsWith(RemovedErrorPrefix, StringComparison.Ordinal)
                     ? new NodeRemovedException(reason) : new IOException(LoginRefusal.Explain(reason));
             }
         }

@@ -28,7 +28,7 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         // A node that is still joining may not grant RAFT.NODE to raft.cluster-user. Treat NOPERM as success with an
         // unknown instance id.
         return !reply.IsError ? new(MembershipStatus.Done, reply.Text)
-            : Has(reply, "NOPERM") ? new(MembershipStatus.Done)
+            : IsErrorWithPrefix(reply, "NOPERM") ? new(MembershipStatus.Done)
             : Classify(reply);
     }
 
@@ -64,7 +64,7 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         };
         RespReply reply = await client.CallAsync(address, ["RAFT.NODE", .. words], cancellationToken)
             .ConfigureAwait(false);
-        if (request.Change == MembershipChange.Join && Has(reply, "ERR wrong number of arguments"))
+        if (request.Change == MembershipChange.Join && IsErrorWithPrefix(reply, "ERR wrong number of arguments"))
         {
             // Release 0.2.0 does not accept the cluster name argument, and release 0.1.0 does not accept the instance
             // id either.
@@ -84,16 +84,16 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     public Task NotifyRemovedAsync(int nodeId, string address, CancellationToken cancellationToken) => client.CallAsync(
         address, ["RAFT.NODESHUTDOWN", nodeId.ToString(CultureInfo.InvariantCulture)], cancellationToken);
 
-    private static bool Has(RespReply reply, string prefix) =>
+    private static bool IsErrorWithPrefix(RespReply reply, string prefix) =>
         reply.IsError && reply.Text.StartsWith(prefix, StringComparison.Ordinal);
 
     private static MembershipReply Classify(RespReply reply)
     {
         string text = reply.ToString();
         return reply.MovedTo is { } leader ? new(MembershipStatus.Redirect, leader)
-            : LoginRefusal.Is(text) ? new(MembershipStatus.Denied, LoginRefusal.Explain(text))
-            : Has(reply, "ERR cluster name differs") ? new(MembershipStatus.Denied, text)
-            : Has(reply, "ERR node id") || Has(reply, "ERR invalid") || Has(reply, "ERR address")
+            : LoginRefusal.IsLoginError(text) ? new(MembershipStatus.Denied, LoginRefusal.Explain(text))
+            : IsErrorWithPrefix(reply, "ERR cluster name differs") ? new(MembershipStatus.Denied, text)
+            : IsErrorWithPrefix(reply, "ERR node id") || IsErrorWithPrefix(reply, "ERR invalid") || IsErrorWithPrefix(reply, "ERR address")
                 ? new(MembershipStatus.Refused, text)
             : new(reply.IsOutcomeUnknown ? MembershipStatus.InDoubt : MembershipStatus.Retry, text);
     }

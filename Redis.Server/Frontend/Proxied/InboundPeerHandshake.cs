@@ -15,9 +15,9 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
 
     /// <summary>Validates RAFT.PEER version cluster-id from to address [PROXY].</summary>
     public static bool TryAccept(CommandArgs args, ClientConnection client,
-        [NotNullWhen(true)] out InboundPeerHandshake? introduction, out string refusal)
+        [NotNullWhen(true)] out InboundPeerHandshake? handshake, out string refusal)
     {
-        introduction = null;
+        handshake = null;
         ClientServices services = client.Services;
         IServerHost host = services.Host;
         if (!Numbers.TryParseInteger(args[1], out long version) || !Numbers.TryParseInteger(args[3], out long from)
@@ -33,12 +33,12 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
         if (purpose == PeerPurpose.Raft && host.Consensus.IsStarted && clusterId != host.Self.ClusterId)
             services.Membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
-        introduction = refusal.Length == 0
+        handshake = refusal.Length == 0
             ? new InboundPeerHandshake((int)from, Encoding.Latin1.GetString(args[5]), purpose,
-                client.Session.Node ?? client.Session.User, services)
+                client.Session.PeerUser ?? client.Session.User, services)
             { Version = PeerHandshake.Negotiate(version) }
             : null;
-        return introduction is not null;
+        return handshake is not null;
     }
 
     /// <summary>
@@ -114,7 +114,7 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
             return $"this node belongs to cluster {host.Self.ClusterId}, not to {clusterId}";
 
         if (host.WasRemoved(from))
-            return $"{PeerHandshake.Removed["ERR ".Length..]}: it goes on without node {from}";
+            return $"{PeerHandshake.RemovedErrorPrefix["ERR ".Length..]}: it goes on without node {from}";
 
         if (to != host.Self.NodeId && from != PeerHandshake.OtherGroup)
             return $"this node is {host.Self.NodeId}, not {to}";

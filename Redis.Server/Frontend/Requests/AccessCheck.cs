@@ -9,11 +9,11 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     /// Adds the ACL rules of a restricted user to a payload. This is for commands such as scripts, whose permissions
     /// every node checks while they run.
     /// </summary>
-    public static ReadOnlyMemory<byte> OnBehalf(ClientConnection client, ReadOnlyMemory<byte> payload)
+    public static ReadOnlyMemory<byte> WithCallerRights(ClientConnection client, ReadOnlyMemory<byte> payload)
     {
         AclUser user = client.Session.User;
         return user.Rights.IsUnrestricted ? payload
-            : CallerPayload.Build(CallerCache.TextOf(user, client.Services.Host.GroupVersion), payload.Span);
+            : CallerPayload.Build(CallerCache.Serialize(user, client.Services.Host.GroupVersion), payload.Span);
     }
 
     /// <summary>
@@ -22,7 +22,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     /// </summary>
     public AclDenial Check(Command command, CommandArgs args) =>
         client.Session.User.Rights.Check(command, args) is { IsDenied: true } denial
-            && client.Session.Node?.Rights.Check(command, args).IsDenied != false ? denial : default;
+            && client.Session.PeerUser?.Rights.Check(command, args).IsDenied != false ? denial : default;
 
     /// <summary>Adds a denial to the ACL log, and returns its error reply.</summary>
     public byte[] Deny(AclDenial denial, Command command, CommandArgs args)
@@ -58,5 +58,5 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
 
     private void Log(AclDenial denial, Command command, CommandArgs args, AclContext context) => log.Add(
         new AclLogEntry(denial.Reason, context, denial.Object(command, args), client.Session.User.Name,
-            ClientDescription.Of(client)));
+            ClientDescription.Describe(client)));
 }

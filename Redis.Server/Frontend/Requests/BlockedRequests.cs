@@ -46,7 +46,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         _responder = responder;
         _host = host;
         _rights = new WaiterRights(context, users, this, host);
-        _reply = responder.CreateWriter(isExpendable: true);
+        _reply = responder.CreateWriter(canBeDropped: true);
         _reply.MayGrowTo = length => _served?.Client.MayReceive(length) != false;
         context.Waiting.Replies = this;
     }
@@ -117,7 +117,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public RespWriter Begin(EntryPosition waiter)
     {
         RequestStream? stream = _served = _streams.GetValueOrDefault(waiter);
-        _context.Invalidations.Served = stream?.Client.Subscriber;
+        _context.Invalidations.WokenClient = stream?.Client.Subscriber;
         _reply.Clear();
         _reply.IsMuted = stream is null || stream.WantsNoReply;
         _reply.Version = stream?.ProtocolVersion ?? 2;
@@ -139,7 +139,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnStillBlocked()
     {
         _served = null;
-        _context.Invalidations.Served = null;
+        _context.Invalidations.WokenClient = null;
     }
 
     public void OnRefused(BlockedClient waiter)

@@ -14,13 +14,13 @@ internal sealed class ElectionPause(RaftSection options)
     private int _catchUps;
 
     /// <summary>Whether requests are currently held back.</summary>
-    public bool IsOn => _period is { } period && options.FollowerProxy && Platform.TickCount < period.Until;
+    public bool IsActive => _period is { } period && options.FollowerProxy && Platform.TickCount < period.Until;
 
     /// <summary>Whether this node is between <see cref="BeginCatchUp"/> and <see cref="EndCatchUp"/>.</summary>
     public bool IsCatchingUp => Volatile.Read(ref _catchUps) > 0;
 
     /// <summary>Completes when the current pause ends. Another one may have begun by then.</summary>
-    public Task EndAsync() => IsOn && _period is { } period ? period.Ended : Task.CompletedTask;
+    public Task WaitForEndAsync() => IsActive && _period is { } period ? period.Ended : Task.CompletedTask;
 
     /// <summary>
     /// Starts a pause because the node is loading a snapshot, or has just started and does not yet know the current ACL

@@ -5,8 +5,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>The idempotency token of the request being staged, once RAFT.ONCE has been unwrapped.</summary>
 /// <param name="IsInFrame">Whether the frame still carries the token, and is in its final form for the log.</param>
-/// <param name="OfUserChange">The token of ACL SETUSER or DELUSER, which is added after they are rewritten.</param>
-internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? OfUserChange = null);
+/// <param name="AclChangeToken">The token of ACL SETUSER or DELUSER, which is added after they are rewritten.</param>
+internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclChangeToken = null);
 
 /// <summary>
 /// Checks every request on arrival, in the order of Redis's processCommand: command, arity, login, permissions, memory,
@@ -70,7 +70,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         }
 
         if (client.Transaction.IsOpen)
-            client.Transaction.IsBroken = true;
+            client.Transaction.HasQueueError = true;
 
         client.Pipeline.Stage(RequestKind.Reply, command, reply);
     }
@@ -138,7 +138,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     private void RefuseUnknown(Command? command, CommandArgs args)
     {
-        if (CrossProtocolScripting.Is(args))
+        if (CrossProtocolScripting.IsHttpRequest(args))
         {
             services.CrossProtocol.LogWarning(client.Session.Address);
             client.Abandon();
@@ -168,7 +168,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         byte[]? refusal = needsAuth ? NoAuth
             : denial.IsDenied ? _access.Deny(denial, command, args)
             : command == OnceCommand.Row ? null // the command inside it is checked next
-            : RefusalOf(command, token.IsInFrame || client.Transaction.HasToken)
+            : RefusalOf(command, token.IsInFrame || client.Transaction.HasIdempotencyToken)
                 ?? services.Hooks.CheckRequest?.Invoke(client, command, args);
         if (refusal is not null)
             Refuse(client, command, refusal);
@@ -184,7 +184,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         }
         else if (command.Name == RaftPrefix)
         {
-            StageFrame(FrameRewriting.Of(args.From(SkipRaftPrefixes(client, args, 1))), token);
+            StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, 1))), token);
         }
         else if (command == ConnectionCommands.Peer)
         {
@@ -197,7 +197,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
             _access.RecheckQueued();
-            client.Requests.WritesLowerCase = args[0] is [>= (byte)'a', ..];
+            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
             TransactionControl.Stage(client, command, args, _classifier.WithOriginalName(command, args, frame));
         }
         else
@@ -227,11 +227,11 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
-    /// <param name="hasToken">
+    /// <param name="hasIdempotencyToken">
     /// Whether the request has an idempotency token. Such a request may have run before and must then get its stored
     /// reply, so OOM and READONLY are decided only when its entry is applied.
     /// </param>
-    private byte[]? RefusalOf(Command command, bool hasToken)
+    private byte[]? RefusalOf(Command command, bool hasIdempotencyToken)
     {
         if (client.Transaction.IsOpen
             && (command.Has(CommandFlags.NoMulti) || command is LocalCommand { IsForbiddenInMulti: true }))
@@ -242,10 +242,10 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         if (command is LocalCommand local && local.Refusal(client) is { } refusal)
             return Encoding.ASCII.GetBytes($"-{refusal}\r\n");
 
-        if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRemote && !hasToken)
-            return OutOfMemoryReply.Of(services.Databases);
+        if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRemote && !hasIdempotencyToken)
+            return OutOfMemoryReply.Build(services.Databases);
 
-        if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasToken && IsReadOnlyStateCurrent)
+        if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken && IsReadOnlyStateCurrent)
             return ReadOnly;
 
         if (client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true })
@@ -285,7 +285,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private void UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Command once = OnceCommand.Row;
-        int first = SkipRaftPrefixes(client, args, OnceCommand.HeadWords);
+        int first = SkipRaftPrefixes(client, args, OnceCommand.PrefixArgumentCount);
         Command? inside = OnceCommand.WrapsCommand(once, args) ? client.Commands.Lookup(args.From(first)) : null;
         if (OnceRules.Refusal(client, args, inside) is { } refusal)
         {
@@ -296,15 +296,15 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             client.Transaction.Token = args[1].ToArray();
             _classifier.Stage(once, args, frame, token: default);
         }
-        else if (first > OnceCommand.HeadWords)
+        else if (first > OnceCommand.PrefixArgumentCount)
         {
             StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first), token: default);
         }
         else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
         {
             bool changesUsers = inside == AclCommands.SetUser || inside == AclCommands.DelUser;
-            StagedToken token = new(OfUserChange: changesUsers ? args[1].ToArray() : null);
-            StageFrame(FrameRewriting.Of(args.From(first)), token);
+            StagedToken token = new(AclChangeToken: changesUsers ? args[1].ToArray() : null);
+            StageFrame(FrameRewriting.ToFrame(args.From(first)), token);
         }
         else
         {
@@ -333,14 +333,14 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             if (services.Host.Consensus.IsStarted)
             {
                 // a node that has not started refuses only temporarily
-                services.Refusals.LogHandshake(client.Session.Address, refusal, node: AclText.Of(args[5]));
+                services.PeerRefusalLog.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
             }
 
             client.StageClose(Encoding.Latin1.GetBytes($"-ERR {refusal}\r\n"));
         }
     }
 
-    private void LogRefusedPeer(bool needsAuth) => services.Refusals.LogHandshake(client.Session.Address, needsAuth
+    private void LogRefusedPeer(bool needsAuth) => services.PeerRefusalLog.LogHandshake(client.Session.Address, needsAuth
         ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
         : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
 }

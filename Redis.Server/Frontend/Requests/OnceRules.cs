@@ -7,12 +7,12 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class OnceRules
 {
-    private static readonly byte[] TokenLength = "-ERR a token has 1 to 255 bytes\r\n"u8.ToArray();
-    private static readonly byte[] NoCommand =
+    private static readonly byte[] TokenLengthError = "-ERR a token has 1 to 255 bytes\r\n"u8.ToArray();
+    private static readonly byte[] NoCommandError =
         "-ERR RAFT.ONCE needs a command behind the token, or a MULTI before it\r\n"u8.ToArray();
-    private static readonly byte[] NotOfQueued =
+    private static readonly byte[] OneTokenPerTransactionError =
         "-ERR a transaction has one token: RAFT.ONCE token, without a command\r\n"u8.ToArray();
-    private static readonly byte[] Watching =
+    private static readonly byte[] WatchError =
         "-ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like\r\n"u8.ToArray();
 
     /// <summary>The error reply if the request cannot have a token; otherwise null.</summary>
@@ -22,19 +22,19 @@ internal static class OnceRules
     public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? inside)
     {
         if (args[1].Length is 0 or > StoredReplies.MaxTokenBytes)
-            return TokenLength;
+            return TokenLengthError;
 
         TransactionQueue queue = client.Transaction;
         if (!OnceCommand.WrapsCommand(OnceCommand.Row, args))
         {
-            return !queue.IsOpen ? NoCommand
-                : queue.HasToken ? NotOfQueued
-                : client.Requests.Watches is not null ? Watching : null;
+            return !queue.IsOpen ? NoCommandError
+                : queue.HasIdempotencyToken ? OneTokenPerTransactionError
+                : client.Requests.Watches is not null ? WatchError : null;
         }
 
-        return queue.IsOpen ? NotOfQueued
+        return queue.IsOpen ? OneTokenPerTransactionError
             : inside is not null && (inside == OnceCommand.Row || TransactionControl.IsControl(inside, queue)
-                || ChangesClusterFromNode(inside)) ? NotFor(inside)
+                || ChangesClusterFromNode(inside)) ? TokenNotAllowedError(inside)
             : null;
     }
 
@@ -44,18 +44,18 @@ internal static class OnceRules
     /// </summary>
     private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
         && (command.IsWrite || command == ClientCommands.Unblock || local.MayChangeCluster
-            || (command.Has(CommandFlags.Admin) && command.OwnName.StartsWith("raft."u8)
+            || (command.Has(CommandFlags.Admin) && command.TopLevelName.StartsWith("raft."u8)
                 && command.Name != "raft.config"));
 
     /// <summary>
     /// The error reply if a transaction with a token has a node-specific reply. Every node stores the reply, so it must
     /// be the same on all.
     /// </summary>
-    public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasToken
+    public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasIdempotencyToken
         && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }
-            || queued.Command.Has(CommandTraits.NodeLocalReply)).Command is { } other ? NotFor(other) : null;
+            || queued.Command.Has(CommandTraits.NodeLocalReply)).Command is { } other ? TokenNotAllowedError(other) : null;
 
-    private static byte[] NotFor(Command command) =>
+    private static byte[] TokenNotAllowedError(Command command) =>
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
 
     /// <summary>The payload of a request with a token.</summary>
@@ -75,7 +75,7 @@ internal static class OnceRules
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         parser.Parse(frame.Span, out _);
-        return WithProtocol(client, FrameRewriting.Build([OnceCommand.Row.OwnName, token], parser.Args(frame.Span), 0));
+        return WithProtocol(client, FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], parser.Args(frame.Span), 0));
     }
 
     private static ReadOnlyMemory<byte> WithProtocol(ClientConnection client, ReadOnlyMemory<byte> frame)

@@ -9,7 +9,7 @@ internal static class PauseRules
     /// Whether the request has to wait. A request that would be refused anyway does not wait. As in Redis, CLIENT PAUSE
     /// also holds back a request that MULTI would only queue.
     /// </summary>
-    public static bool Holds(ClientConnection client, CommandArgs args)
+    public static bool MustWait(ClientConnection client, CommandArgs args)
     {
         args = args.From(Gate.SkipRaftPrefixes(client, args, 0));
         Command? command = client.Commands.Lookup(args);
@@ -22,7 +22,7 @@ internal static class PauseRules
         }
 
         ClientServices services = client.Services;
-        if (services.Host.Pause.IsOn && NeedsLeader(client, command, args))
+        if (services.Host.Pause.IsActive && NeedsLeader(client, command, args))
             return true;
 
         return services.Pause.Kind switch

@@ -48,7 +48,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             return read.State == RequestState.Resolved;
 
         // Local commands such as CLIENT KILL have effects, so a transaction that contains one must not run twice.
-        bool runsOnce = read.Command is null && stream.LocalParts is not null;
+        bool runsOnce = read.Command is null && stream.LocalCommands is not null;
         if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryRepeat(stream, read, entry: null))
             return false;
 
@@ -105,7 +105,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         while (last < limit && stream[last + 1].Kind == RequestKind.Read)
             last++;
 
-        if (KeyPrefetcher.PaysFor((int)(last - first + 1)))
+        if (KeyPrefetcher.IsWorthwhile((int)(last - first + 1)))
         {
             for (long number = first; number <= last; number++)
                 runner.Prefetcher.Note(stream[number].Payload.Span, default);

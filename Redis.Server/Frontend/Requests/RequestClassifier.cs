@@ -38,8 +38,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     /// renames.
     /// </summary>
     public ReadOnlyMemory<byte> WithOriginalName(Command command, CommandArgs args, ReadOnlyMemory<byte> frame) =>
-        services.Commands.HasRenamed && !args.Is(0, command.OwnName)
-            ? FrameRewriting.Build([command.OwnName], args, 1) : frame;
+        services.Commands.HasRenamed && !args.Is(0, command.TopLevelName)
+            ? FrameRewriting.Build([command.TopLevelName], args, 1) : frame;
 
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
@@ -57,9 +57,9 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         // commands that go through the log.
         if (changesUsers)
         {
-            client.Session.HiddenRules = setsUser ? UserEntries.HiddenRules(args) : [];
+            client.Session.OriginalAclRules = setsUser ? UserEntries.TypedRulesByHash(args) : [];
             (command, frame) = services.UserEntries.Rewrite(args, services.Host.GroupVersion);
-            if (token.OfUserChange is { } userToken)
+            if (token.AclChangeToken is { } userToken)
                 frame = OnceRules.WithToken(client, userToken, frame);
         }
         else if (command == ClientCommands.Unblock && !client.Transaction.IsOpen
@@ -83,7 +83,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             return;
         }
 
-        frame = command.NeedsCallerRights ? AccessCheck.OnBehalf(client, frame) : frame;
+        frame = command.NeedsCallerRights ? AccessCheck.WithCallerRights(client, frame) : frame;
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(services, command, frame) : frame);
         if (changesUsers)
             pipeline.DrainAfterThis();
@@ -98,7 +98,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         else if (command is LocalCommand || IsIgnored(command))
         {
             pipeline.Stage(RequestKind.Local, command, frame);
-            if (command is not LocalCommand { IsTransparent: true })
+            if (command is not LocalCommand { AllowsPipelining: true })
                 pipeline.DrainAfterThis();
         }
         else if (command is ScriptCommand script)
@@ -124,9 +124,9 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
-        if (services.ExceedsQueueMemory(command, queue.HasToken))
+        if (services.ExceedsQueueMemory(command, queue.HasIdempotencyToken))
         {
-            Gate.Refuse(client, command, OutOfMemoryReply.Of(services.Databases));
+            Gate.Refuse(client, command, OutOfMemoryReply.Build(services.Databases));
             return;
         }
 
@@ -136,7 +136,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             return;
         }
 
-        if (!queue.IsBroken)
+        if (!queue.HasQueueError)
             queue.Add(command, frame.Span, client.Session.User.Rights); // a broken transaction never runs
 
         pipeline.Stage(RequestKind.Reply, null, Queued);

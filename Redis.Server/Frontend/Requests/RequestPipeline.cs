@@ -32,7 +32,7 @@ internal sealed class RequestPipeline
     private bool _mustDrain;
     private long _writesWaitFor;
     private volatile bool _isPaused;
-    private bool _hasLeftWhileHeld;
+    private bool _disconnectedWhileWaiting;
     private volatile TaskCompletionSource? _drained;
     private long _timedSince;
     private long _timedRequest;
@@ -58,7 +58,7 @@ internal sealed class RequestPipeline
     public bool IsRemote => _route is { IsRemote: true };
 
     /// <summary>Whether the latest WATCH or EXEC goes to a different shard group than the watched keys.</summary>
-    public bool IsCrossing => _requests.Watches is not null && _route is { IsCrossing: true };
+    public bool IsCrossShard => _requests.Watches is not null && _route is { IsCrossShard: true };
 
     /// <summary>Whether no request is staged or in flight.</summary>
     public bool IsEmpty => _requests.LastStaged == _requests.LastAnswered;
@@ -80,7 +80,7 @@ internal sealed class RequestPipeline
             BeginTiming(_requests[_requests.LastStaged]);
 
         ClientSession session = _client.Session;
-        _requests.LoginRefusal = session.Node is null ? _services.Access.RefusalOf(session.Login) : null;
+        _requests.LoginRefusal = session.PeerUser is null ? _services.Access.RefusalOf(session.Login) : null;
         if (_route is { IsRemote: true })
             _route.Submit();
         else
@@ -107,7 +107,7 @@ internal sealed class RequestPipeline
     /// <summary>Stages a command that may block. No later request is staged until it is answered.</summary>
     public void StageBlocking(Command command, ReadOnlyMemory<byte> bytes)
     {
-        if (_hasLeftWhileHeld)
+        if (_disconnectedWhileWaiting)
         {
             _client.StageClose(default); // it could pop an element that no client would receive
             return;
@@ -151,7 +151,7 @@ internal sealed class RequestPipeline
         }
 
         if (_gate.Barrier.IsRequested)
-            await ReceiveUntilAsync(_gate.Barrier.PassAsync(_bytesParsed + _socket.Length)).ConfigureAwait(false);
+            await ReceiveUntilAsync(_gate.Barrier.WaitAsync(_bytesParsed + _socket.Length)).ConfigureAwait(false);
 
         if (_isPaused)
             await WaitForEndOfPauseAsync().ConfigureAwait(false);
@@ -207,7 +207,7 @@ internal sealed class RequestPipeline
         _route = _services.Host.Router?.RouteOf(_client);
         _gate.ForgetVerdict();
         bool mayHold = MayHoldRequests();
-        while (_requests.StagedCount < _window.Batch)
+        while (_requests.StagedCount < _window.BatchSize)
         {
             // The client's user was deleted. The rest of its pipeline would otherwise run with the deleted user's
             // rights, or as the default user.
@@ -256,9 +256,9 @@ internal sealed class RequestPipeline
         return false;
     }
 
-    private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.LastAnswered || IsAnyPauseOn;
+    private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.LastAnswered || IsAnyPauseActive;
 
-    private bool IsAnyPauseOn => _services.Pause.Kind != PauseKind.None || _services.Host.Pause.IsOn;
+    private bool IsAnyPauseActive => _services.Pause.Kind != PauseKind.None || _services.Host.Pause.IsActive;
 
     /// <summary>
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
@@ -272,7 +272,7 @@ internal sealed class RequestPipeline
             return false;
         }
 
-        if (IsAnyPauseOn && PauseRules.Holds(_client, args))
+        if (IsAnyPauseActive && PauseRules.MustWait(_client, args))
         {
             _isPaused = true;
             return false;
@@ -284,12 +284,12 @@ internal sealed class RequestPipeline
             return false;
         }
 
-        _gate.Barrier.Offer(endInInput);
+        _gate.Barrier.SetRequestEnd(endInInput);
         _gate.Stage(command, args, frame);
         if (_gate.Barrier.IsRequested)
             return false;
 
-        _mustDrain |= _route is { GoesAlone: true };
+        _mustDrain |= _route is { MustDrainAfter: true };
         return true;
     }
 
@@ -302,8 +302,8 @@ internal sealed class RequestPipeline
         // Build the header before checking any permissions. The header records the revision of the users, and the
         // checks must see at least that revision.
         ClientSession session = _client.Session;
-        _requests.UserHeader = session.Node is not null ? null
-            : _userHeaders.Of(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
+        _requests.UserHeader = session.PeerUser is not null ? null
+            : _userHeaders.ForClient(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
         if (_services.Users.Replicated.LocksOut(session.AdmittedAt))
             (session.IsAuthenticated, session.AdmittedAt) = (false, 0);
     }
@@ -327,13 +327,13 @@ internal sealed class RequestPipeline
         try
         {
             await ReceiveUntilAsync(_services.Pause.WaitForEndAsync()).ConfigureAwait(false);
-            await ReceiveUntilAsync(_services.Host.Pause.EndAsync()).ConfigureAwait(false);
+            await ReceiveUntilAsync(_services.Host.Pause.WaitForEndAsync()).ConfigureAwait(false);
         }
         finally
         {
             _services.Pause.AddPausedClients(-1);
             _isPaused = false;
-            _hasLeftWhileHeld = _requests.IsGone;
+            _disconnectedWhileWaiting = _requests.IsGone;
         }
     }
 
@@ -350,7 +350,7 @@ internal sealed class RequestPipeline
 
         // Treat the client as gone only after a long wait. After a short wait, it may merely have closed its sending
         // side and still expect its replies.
-        _hasLeftWhileHeld |= _requests.IsGone
+        _disconnectedWhileWaiting |= _requests.IsGone
             && Platform.TickCount - began >= _services.Options.Raft.ElectionTimeout.TotalMilliseconds;
     }
 }

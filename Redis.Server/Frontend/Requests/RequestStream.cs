@@ -40,13 +40,13 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     private readonly Lock _lock = new();
     private volatile ClientRequest?[] _ring = new ClientRequest?[InitialCapacity];
     private long _lastStaged;
-    private long _added;
-    private long _taken;
+    private long _lastPublished;
+    private long _lastAnswered;
     private long _peak;
     private (long Number, EntryPosition Position) _lastEntry;
-    private volatile bool _hasEnded;
-    private volatile bool _hasLeftWaiting;
-    private volatile StrongBox<EntryPosition>? _awaited;
+    private volatile bool _hasInputEnded;
+    private volatile bool _hasLeftWhileBlocked;
+    private volatile StrongBox<EntryPosition>? _blockedEntry;
 
     public IRequester Client => client;
 
@@ -59,11 +59,11 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     public override ISubscriber? Subscriber => client.Subscriber;
 
-    public override IDenialObserver DenialWitness => client;
+    public override IDenialObserver DenialObserver => client;
 
     // The network thread sets the next properties before it stages or submits the requests that they apply to.
 
-    public bool WritesLowerCase { get; set; }
+    public bool SentLowerCaseMultiExec { get; set; }
 
     /// <summary>
     /// The header that names the user (<see cref="UserPayload"/>); null if permissions are not rechecked.
@@ -77,7 +77,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public byte[]? LoginRefusal { get; set; }
 
     /// <summary>The local commands of the EXEC in flight; null if it has none.</summary>
-    public TransactionLocalCommands? LocalParts { get; set; }
+    public TransactionLocalCommands? LocalCommands { get; set; }
 
     /// <summary>
     /// Whether the client is another node, which retries a request after a temporary refusal. After such a refusal all
@@ -124,8 +124,8 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
     public bool HasInputEnded
     {
-        get => _hasEnded;
-        set => _hasEnded = value;
+        get => _hasInputEnded;
+        set => _hasInputEnded = value;
     }
 
     /// <summary>
@@ -133,8 +133,8 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// </summary>
     public bool HasLeftWhileBlocked
     {
-        get => _hasLeftWaiting;
-        set => _hasLeftWaiting = value;
+        get => _hasLeftWhileBlocked;
+        set => _hasLeftWhileBlocked = value;
     }
 
     /// <summary>Whether the next request is held back until the client has read its replies.</summary>
@@ -146,8 +146,8 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>The entry of the request that is <see cref="RequestState.Blocked"/>; null if there is none.</summary>
     public EntryPosition? BlockedEntry
     {
-        get => _awaited?.Value;
-        set => _awaited = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
+        get => _blockedEntry?.Value;
+        set => _blockedEntry = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
     }
 
     /// <summary>
@@ -176,19 +176,19 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public long LastStaged => _lastStaged;
 
     /// <summary>The number of the last published request.</summary>
-    public long LastPublished => Volatile.Read(ref _added);
+    public long LastPublished => Volatile.Read(ref _lastPublished);
 
     /// <summary>The number of the last answered request.</summary>
-    public long LastAnswered => Volatile.Read(ref _taken);
+    public long LastAnswered => Volatile.Read(ref _lastAnswered);
 
     /// <summary>Requests that are published and not answered.</summary>
     public int InFlight => (int)(LastPublished - LastAnswered);
 
     /// <summary>Requests that are staged and not published. Network thread only.</summary>
-    public int StagedCount => (int)(_lastStaged - _added);
+    public int StagedCount => (int)(_lastStaged - _lastPublished);
 
     /// <summary>The next request to be answered. Apply thread only.</summary>
-    public ClientRequest? Head => _taken < LastPublished ? this[_taken + 1] : null;
+    public ClientRequest? Head => _lastAnswered < LastPublished ? this[_lastAnswered + 1] : null;
 
     /// <summary>The last request in flight. Off the apply thread, its slot may be freed at any moment.</summary>
     public ClientRequest? Newest => Find(LastPublished);
@@ -215,7 +215,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <param name="database">The database of a read or write.</param>
     public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, int database = 0)
     {
-        if (_lastStaged == _added)
+        if (_lastStaged == _lastPublished)
         {
             lock (_lock)
                 _lastStaged++;
@@ -239,24 +239,24 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>Hands the oldest staged request to the apply thread. Network thread only.</summary>
     public void Publish(ClientRequest request)
     {
-        request.Assert(request.Number == _added + 1 && request.State != RequestState.Staged,
+        request.Assert(request.Number == _lastPublished + 1 && request.State != RequestState.Staged,
             "requests are submitted in order, and before they are published");
-        Volatile.Write(ref _added, request.Number);
+        Volatile.Write(ref _lastPublished, request.Number);
     }
 
     /// <summary>Frees the request at the head, whose reply has been written. Apply thread only.</summary>
     public void Remove(ClientRequest request)
     {
-        request.Assert(request.Number == _taken + 1, "requests are answered in order");
+        request.Assert(request.Number == _lastAnswered + 1, "requests are answered in order");
         if (ReplyMode is ReplyMode.SkipNext or ReplyMode.Skip)
             ReplyMode = ReplyMode == ReplyMode.SkipNext ? ReplyMode.Skip : ReplyMode.On;
 
         request.Release();
-        Volatile.Write(ref _taken, _taken + 1);
+        Volatile.Write(ref _lastAnswered, _lastAnswered + 1);
 
         // The caller next checks whether the network thread is waiting for the last reply. This barrier pairs with the
         // one in RequestPipeline.DrainAsync, so that the wake-up cannot be missed.
-        if (_taken == LastPublished)
+        if (_lastAnswered == LastPublished)
             Interlocked.MemoryBarrier();
     }
 
@@ -288,7 +288,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// Fails one write whose outcome is unknown. The unanswered reads before it fail too, because the state may hold
     /// the write by the time they would run. Apply thread only.
     /// </summary>
-    public void LoseWrite(long number)
+    public void FailInDoubtWrite(long number)
     {
         if (Find(number) is not { } write)
             return;
@@ -300,12 +300,12 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     /// <summary>Fails the unconfirmed reads of a batch, and no other request. Apply thread only.</summary>
     /// <param name="through">The number of the batch's last request.</param>
-    public void LoseReads(long through) => FailReads(through, includesConfirmed: false);
+    public void FailUnconfirmedReads(long through) => FailReads(through, includesConfirmed: false);
 
     /// <summary>Whether a write is in flight after the request at the head. Apply thread only.</summary>
     public bool HasLaterWrite()
     {
-        for (long number = _taken + 2; number <= LastPublished; number++)
+        for (long number = _lastAnswered + 2; number <= LastPublished; number++)
         {
             if (this[number].State == RequestState.Proposed)
                 return true;
@@ -328,14 +328,14 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
 
-    public override byte[]? UnloggedRequestAt(int position) => LocalParts?.At(position);
+    public override byte[]? UnloggedRequestAt(int position) => LocalCommands?.At(position);
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);
 
     private void FailReads(long through, bool includesConfirmed)
     {
-        for (long number = _taken + 1; number <= Math.Min(through, LastPublished); number++)
+        for (long number = _lastAnswered + 1; number <= Math.Min(through, LastPublished); number++)
         {
             ClientRequest request = this[number];
             bool isUnconfirmed = request.State == RequestState.Confirming && number > ConfirmedThrough;

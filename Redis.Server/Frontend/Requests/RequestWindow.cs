@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend;
 internal struct RequestWindow
 {
     /// <summary>The size for a new connection.</summary>
-    public const int First = 128;
+    public const int InitialSize = 128;
 
     // MaxSize plus one batch fits into a request ring of 8192 slots.
     private const int MaxSize = 7 * 1024;
@@ -30,10 +30,10 @@ internal struct RequestWindow
     }
 
     /// <summary>The limit on requests in flight. Above it, no more are parsed until the replies are written.</summary>
-    public int Size { get; private set; } = First;
+    public int Size { get; private set; } = InitialSize;
 
     /// <summary>The most requests in one batch.</summary>
-    public readonly int Batch => Math.Min(Size, MaxBatch);
+    public readonly int BatchSize => Math.Min(Size, MaxBatch);
 
     /// <summary>Adapts the size once all requests are answered. The arguments are totals for the connection.</summary>
     /// <param name="requests">Answered requests.</param>

@@ -38,7 +38,7 @@ internal sealed class Responder
         _reply.ErrorWritten = meter.Statistics.CountError;
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
         _reply.CanBeDropped = true;
-        _pushesAfterReply = CreateWriter(isExpendable: false);
+        _pushesAfterReply = CreateWriter(canBeDropped: false);
         _reads = new ReadRunner(loop, runner, meter, this, host);
     }
 
@@ -54,8 +54,8 @@ internal sealed class Responder
     /// <summary>
     /// Creates a writer for output that is produced while the engine's own writer holds another reply.
     /// </summary>
-    public RespWriter CreateWriter(bool isExpendable) =>
-        new() { UsesBlocks = true, CanBeDropped = isExpendable, ErrorWritten = _reply.ErrorWritten };
+    public RespWriter CreateWriter(bool canBeDropped) =>
+        new() { UsesBlocks = true, CanBeDropped = canBeDropped, ErrorWritten = _reply.ErrorWritten };
 
     /// <summary>Answers a client's requests until one has to wait.</summary>
     /// <param name="stream">The client.</param>
@@ -169,7 +169,7 @@ internal sealed class Responder
         // Only EXEC (which has no Command) and ACL SETUSER can set a password. Deferring their reply is safe, because
         // the connection submits no further request until they are answered.
         bool mayChangeUsers = write.Command is null ? !stream.Client.IsProxied
-            : write.Command.Form?.Of == AclCommands.SetUser;
+            : write.Command.Form?.ClientCommand == AclCommands.SetUser;
         if (!mayChangeUsers || _context.Users.LockedAt != entryTime)
             return false;
 
@@ -250,7 +250,7 @@ internal sealed class Responder
     /// </summary>
     private static bool IsSlowToWrite(RequestStream stream, ClientRequest request) =>
         request.Reply.Length > MaxInlineReply
-            || (request is { WasRelayed: true, Command: null } && stream.LocalParts is not null);
+            || (request is { WasRelayed: true, Command: null } && stream.LocalCommands is not null);
 
     private bool TryRunLocal(RequestStream stream, ClientRequest request)
     {

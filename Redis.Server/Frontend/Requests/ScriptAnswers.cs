@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend;
 /// The answer's entry comes after the script's entry in the log, so it cannot be applied before the script ends. The
 /// answer is therefore taken as soon as it is committed, while the apply thread waits in the middle of the script.
 /// </remarks>
-internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
+internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost host)
 {
     private const int WaitInterval = 10;
     private const int ProposeInterval = 500;
@@ -74,14 +74,14 @@ internal sealed class ScriptAnswers(ScriptMonitor watch, IRequestHost host)
                 proposedAt = now;
                 // This fails on a follower. It is repeated in case this node becomes the leader.
                 host.Consensus.ProposeAsLeader(
-                    ScriptAnswerPayload.Build(entry, number, watch.LocalVerdict, reply), static _ => { });
+                    ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
                 continue;
             }
 
             lock (_lock)
                 Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
 
-            watch.ServeOtherClients();
+            scriptMonitor.ServeOtherClients();
         }
 
         if (isLifted)

@@ -15,7 +15,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
     private readonly HashSet<RequestStream> _streams = [];
 
     // The engine's own writer holds the script's reply.
-    private readonly RespWriter _reply = responder.CreateWriter(isExpendable: false);
+    private readonly RespWriter _reply = responder.CreateWriter(canBeDropped: false);
     private int _visited;
 
     public long BusyThreshold => host.BusyThreshold;
@@ -26,9 +26,9 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
 
     public ScriptVerdict WaitForVerdict(long entry, int number) => answers.Await(entry, number);
 
-    public byte[]? WaitForLeaderReply(long entry, int number, byte[] own) => answers.AwaitReply(entry, number, own);
+    public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) => answers.AwaitReply(entry, number, localReply);
 
-    public IReadOnlyList<byte[]> GetCommandArguments() => runner.RunningWords();
+    public IReadOnlyList<byte[]> GetCommandArguments() => runner.GetRunningArguments();
 
     public void ServeOtherClients(bool isFirst)
     {

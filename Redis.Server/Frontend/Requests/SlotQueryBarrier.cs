@@ -4,7 +4,7 @@ namespace Redis.Server.Frontend;
 /// Delays replies about hash slots until this node has caught up once after its start. While it replays its log, the
 /// node would otherwise claim slots that have moved to other groups.
 /// </summary>
-internal sealed class SlotQueryBarrier(IApplyLoop application, IConsensus consensus, Func<bool> isSharded)
+internal sealed class SlotQueryBarrier(IApplyLoop applyLoop, IConsensus consensus, Func<bool> isSharded)
 {
     private volatile bool _wasCaughtUp;
 
@@ -26,7 +26,7 @@ internal sealed class SlotQueryBarrier(IApplyLoop application, IConsensus consen
         void Answered(bool isCaughtUp)
         {
             _wasCaughtUp |= isCaughtUp;
-            application.Complete(client.Requests, isCaughtUp ? answer : late => late.Raw(Admission.NoLeader));
+            applyLoop.Complete(client.Requests, isCaughtUp ? answer : late => late.Raw(Admission.NoLeader));
         }
     }
 }

@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class SlotRefusal
 {
-    private static readonly byte[][] Beginnings =
+    private static readonly byte[][] Prefixes =
     [
         "-MOVED "u8.ToArray(), "-ASK "u8.ToArray(), "-TRYAGAIN\r"u8.ToArray(), "-TRYAGAIN Leadership "u8.ToArray(),
         Admission.NoLeader, "-NOTLEADER "u8.ToArray(), "-LOADING "u8.ToArray(), "-NOCLUSTER "u8.ToArray(),
@@ -15,12 +15,12 @@ internal static class SlotRefusal
     ];
 
     /// <summary>Whether the reply is one of these errors.</summary>
-    public static bool IsOne(ReadOnlySpan<byte> reply)
+    public static bool IsRetryable(ReadOnlySpan<byte> reply)
     {
         if (reply is not [(byte)'-', ..])
             return false;
 
-        foreach (byte[] beginning in Beginnings)
+        foreach (byte[] beginning in Prefixes)
         {
             if (reply.StartsWith(beginning))
                 return true;
@@ -32,8 +32,8 @@ internal static class SlotRefusal
     /// <summary>
     /// Whether the refusal may apply to all requests to the node that sent it, and not just to a key in migration.
     /// </summary>
-    public static bool IsOfNode(ReadOnlySpan<byte> reply) =>
-        IsOne(reply) && !IsAsk(reply) && !reply.StartsWith("-TRYAGAIN\r"u8);
+    public static bool AppliesToWholeNode(ReadOnlySpan<byte> reply) =>
+        IsRetryable(reply) && !IsAsk(reply) && !reply.StartsWith("-TRYAGAIN\r"u8);
 
     public static bool IsAsk(ReadOnlySpan<byte> reply) => reply.StartsWith("-ASK "u8);
 

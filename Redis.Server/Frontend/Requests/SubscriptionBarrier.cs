@@ -7,16 +7,16 @@ namespace Redis.Server.Frontend;
 /// deliver messages that were published before the subscription. During an election a client waits for up to
 /// raft.proxy-response-timeout. Apply thread only, unless stated otherwise.
 /// </summary>
-internal sealed class SubscriptionBarrier(IApplyLoop application, IConsensus consensus, Func<TimeSpan> timeout)
+internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus consensus, Func<TimeSpan> timeout)
 {
-    private readonly List<Start> _waiting = [];
-    private readonly List<Start> _inBarrier = [];
+    private readonly List<PendingSubscription> _waiting = [];
+    private readonly List<PendingSubscription> _inBarrier = [];
     private volatile bool _isAnyWaiting;
 
     /// <summary>Calls <paramref name="subscribe"/>, which writes the reply, when the subscription can begin.</summary>
     public void Add(ClientConnection client, Action<RespWriter> subscribe)
     {
-        _waiting.Add(new Start(client, subscribe, Platform.TickCount + (long)timeout().TotalMilliseconds));
+        _waiting.Add(new PendingSubscription(client, subscribe, Platform.TickCount + (long)timeout().TotalMilliseconds));
         _isAnyWaiting = true;
         RequestBarrier();
     }
@@ -28,7 +28,7 @@ internal sealed class SubscriptionBarrier(IApplyLoop application, IConsensus con
     {
         if (_isAnyWaiting)
         {
-            application.Post(() =>
+            applyLoop.Post(() =>
             {
                 _waiting.RemoveAll(TryFail);
                 _inBarrier.RemoveAll(TryFail);
@@ -52,7 +52,7 @@ internal sealed class SubscriptionBarrier(IApplyLoop application, IConsensus con
     private void OnBarrierPassed(bool isCaughtUp)
     {
         if (isCaughtUp)
-            _inBarrier.ForEach(start => application.Complete(start.Client.Requests, start.Subscribe));
+            _inBarrier.ForEach(start => applyLoop.Complete(start.Client.Requests, start.Subscribe));
         else
             _waiting.InsertRange(0, _inBarrier); // there is no leader; the next periodic call retries
 
@@ -61,16 +61,16 @@ internal sealed class SubscriptionBarrier(IApplyLoop application, IConsensus con
             RequestBarrier();
     }
 
-    private bool TryFail(Start start)
+    private bool TryFail(PendingSubscription start)
     {
         if (!start.Client.Requests.HasInputEnded && Platform.TickCount < start.Deadline)
             return false;
 
-        application.Complete(start.Client.Requests, reply =>
+        applyLoop.Complete(start.Client.Requests, reply =>
             reply.Raw(
                 start.Client.Requests.HasInputEnded ? [] : consensus.RefusalUnlessLeader() ?? Admission.NoLeader));
         return true;
     }
 
-    private sealed record Start(ClientConnection Client, Action<RespWriter> Subscribe, long Deadline);
+    private sealed record PendingSubscription(ClientConnection Client, Action<RespWriter> Subscribe, long Deadline);
 }

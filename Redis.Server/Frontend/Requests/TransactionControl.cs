@@ -17,7 +17,7 @@ internal static class TransactionControl
     private static readonly byte[] WatchInside = "-ERR WATCH inside MULTI is not allowed\r\n"u8.ToArray();
     private static readonly byte[] ExecWithoutMulti = "-ERR EXEC without MULTI\r\n"u8.ToArray();
     private static readonly byte[] DiscardWithoutMulti = "-ERR DISCARD without MULTI\r\n"u8.ToArray();
-    private static readonly byte[] Crossing = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"u8.ToArray();
+    private static readonly byte[] CrossSlotError = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"u8.ToArray();
     private static readonly byte[] Aborted =
         "-EXECABORT Transaction discarded because of previous errors.\r\n"u8.ToArray();
 
@@ -27,7 +27,7 @@ internal static class TransactionControl
         CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.SkipSlowlog
             | CommandFlags.NoMandatoryKeys,
         AclCategories.Transaction, handler: null, Keys.Unknown(KeyFlags.ReadOnly | KeyFlags.Access))
-    { Traits = CommandTraits.EndsTransaction, CompletesKeys = ExecConditions.TryFindKeys };
+    { Traits = CommandTraits.EndsTransaction, ExtraKeyFinder = ExecConditions.TryFindKeys };
     private static readonly Command Discard = new("discard", 1, Flags | CommandFlags.Fast, AclCategories.Transaction,
         handler: null);
 
@@ -91,9 +91,9 @@ internal static class TransactionControl
             return;
         }
 
-        if (client.Pipeline.IsCrossing)
+        if (client.Pipeline.IsCrossShard)
         {
-            Reply(client, command, Crossing, hasFailed: true);
+            Reply(client, command, CrossSlotError, hasFailed: true);
             return;
         }
 
@@ -137,7 +137,7 @@ internal static class TransactionControl
             return;
         }
 
-        if (queue.IsBroken)
+        if (queue.HasQueueError)
         {
             client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Aborted).IsFailedCall = true;
         }
@@ -154,9 +154,9 @@ internal static class TransactionControl
         {
             RefuseExec(client, refusal);
         }
-        else if (client.Pipeline.IsCrossing)
+        else if (client.Pipeline.IsCrossShard)
         {
-            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Crossing).IsFailedCall = true;
+            client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec, CrossSlotError).IsFailedCall = true;
         }
         else if (queue.Frames.Count == 0 && client.Requests.Watches is null && conditions.IsEmpty)
         {
@@ -168,13 +168,13 @@ internal static class TransactionControl
                 UnblockEntry.RewriteQueued(client.Services, queue);
 
             ReadOnlyMemory<byte> payload = TransactionPayload.Build(
-                [.. queue.Frames.Select(queued => InLog(client, queued.Command, queued.Frame))], conditions.Span);
+                [.. queue.Frames.Select(queued => RedactForLog(client, queued.Command, queued.Frame))], conditions.Span);
             payload = queue.Token is { } token
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
-            payload = queue.AsksForRights ? AccessCheck.OnBehalf(client, payload) : payload;
-            payload = queue.HasScript || (queue.HasToken && queue.MayAddData)
+            payload = queue.NeedsCallerRights ? AccessCheck.WithCallerRights(client, payload) : payload;
+            payload = queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData)
                 ? LimitsPayload.Wrap(client.Services.ScriptLimits, payload) : payload;
-            client.Requests.LocalParts = LocalPartsOf(queue);
+            client.Requests.LocalCommands = LocalCommandsOf(queue);
             queue.OnExecStaged();
             client.Pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
             client.Pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
@@ -187,10 +187,10 @@ internal static class TransactionControl
     /// Returns a queued command as it is written to the log. Passwords in local commands are redacted; the unredacted
     /// commands stay on this node in <see cref="TransactionLocalCommands"/>.
     /// </summary>
-    private static byte[] InLog(ClientConnection client, Command command, byte[] frame) =>
+    private static byte[] RedactForLog(ClientConnection client, Command command, byte[] frame) =>
         command is LocalCommand ? client.Services.Secrets.Redact(command, frame) : frame;
 
-    private static TransactionLocalCommands? LocalPartsOf(TransactionQueue queue) => !queue.HasLocal ? null
+    private static TransactionLocalCommands? LocalCommandsOf(TransactionQueue queue) => !queue.HasLocal ? null
         : new TransactionLocalCommands([.. queue.Frames
             .Select((queued, position) => new QueuedLocalCommand(position, queued.Command, queued.Frame))
             .Where(part => part.Command is LocalCommand)]);

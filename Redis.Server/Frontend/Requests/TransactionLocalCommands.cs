@@ -10,15 +10,15 @@ internal readonly record struct QueuedLocalCommand(int Position, Command Command
 /// The local commands of a transaction. They may contain passwords, so the log has redacted copies, and only the
 /// client's own node keeps and runs the originals.
 /// </summary>
-internal sealed class TransactionLocalCommands(IReadOnlyList<QueuedLocalCommand> parts)
+internal sealed class TransactionLocalCommands(IReadOnlyList<QueuedLocalCommand> commands)
 {
     /// <summary>The commands, in the order of their positions.</summary>
-    public IReadOnlyList<QueuedLocalCommand> Parts => parts;
+    public IReadOnlyList<QueuedLocalCommand> Commands => commands;
 
     /// <summary>The original request at a position; null if the command there is not local.</summary>
     public byte[]? At(int position)
     {
-        foreach (QueuedLocalCommand part in parts)
+        foreach (QueuedLocalCommand part in commands)
         {
             if (part.Position == position)
                 return part.Frame;

@@ -3,8 +3,8 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>The commands that a client has queued since MULTI. Network thread only.</summary>
-/// <param name="count">Receives each change of <see cref="Bytes"/>.</param>
-internal sealed class TransactionQueue(Action<long> count)
+/// <param name="onBytesChanged">Receives each change of <see cref="Bytes"/>.</param>
+internal sealed class TransactionQueue(Action<long> onBytesChanged)
 {
     // The memory of a queued command besides its bytes.
     private const int Overhead = 64;
@@ -15,7 +15,7 @@ internal sealed class TransactionQueue(Action<long> count)
     public bool IsOpen { get; private set; }
 
     /// <summary>Whether a command was refused when it was queued, in which case EXEC is refused too.</summary>
-    public bool IsBroken { get; set; }
+    public bool HasQueueError { get; set; }
 
     /// <summary>Whether a queued command needs a log entry.</summary>
     public bool HasWrite { get; private set; }
@@ -36,7 +36,7 @@ internal sealed class TransactionQueue(Action<long> count)
     public bool HasLocal { get; private set; }
 
     /// <summary>Whether the transaction has an idempotency token (RAFT.ONCE).</summary>
-    public bool HasToken => Token is not null;
+    public bool HasIdempotencyToken => Token is not null;
 
     public byte[]? Token { get; set; }
 
@@ -44,7 +44,7 @@ internal sealed class TransactionQueue(Action<long> count)
     public bool HasScript { get; private set; }
 
     /// <summary>Whether a queued command needs its caller's permissions.</summary>
-    public bool AsksForRights { get; private set; }
+    public bool NeedsCallerRights { get; private set; }
 
     /// <summary>The user's permissions when the first command was queued.</summary>
     public AclRights? Rights { get; private set; }
@@ -57,7 +57,7 @@ internal sealed class TransactionQueue(Action<long> count)
         get;
         private set
         {
-            count(value - field);
+            onBytesChanged(value - field);
             field = value;
         }
     }
@@ -79,7 +79,7 @@ internal sealed class TransactionQueue(Action<long> count)
     public void Add(Command command, ReadOnlySpan<byte> frame, AclRights rights)
     {
         Rights ??= rights;
-        AsksForRights |= command.NeedsCallerRights;
+        NeedsCallerRights |= command.NeedsCallerRights;
         HasWrite |= command.EntersLog;
         AccessesData |= command.AccessesData;
         ChangesKeys |= command.ChangesKeys;
@@ -104,7 +104,7 @@ internal sealed class TransactionQueue(Action<long> count)
     public void Close()
     {
         IsOpen = false;
-        IsBroken = false;
+        HasQueueError = false;
         Token = null;
         HasWrite = false;
         ChangesKeys = false;
@@ -113,7 +113,7 @@ internal sealed class TransactionQueue(Action<long> count)
         HasLocal = false;
         HasScript = false;
         MayAddData = false;
-        AsksForRights = false;
+        NeedsCallerRights = false;
         Rights = null;
         _frames.Clear();
         Bytes = 0;

@@ -14,12 +14,12 @@ internal static class UnblockEntry
     private static readonly byte[] Name = "raft.unblock"u8.ToArray();
 
     // The arguments are the term and index of the blocked entry, and then those of CLIENT UNBLOCK.
-    private const int FirstGiven = 3;
+    private const int FirstClientArgument = 3;
 
-    public static Command Row { get; } = new("raft.unblock", -FirstGiven - 1,
+    public static Command Row { get; } = new("raft.unblock", -FirstClientArgument - 1,
         CommandFlags.Write | CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Fast, AclCategories.None, Run)
     {
-        Form = new EntryForm(ClientCommands.Unblock, Given),
+        Form = new EntryForm(ClientCommands.Unblock, ClientArguments),
     };
 
     /// <summary>
@@ -55,10 +55,10 @@ internal static class UnblockEntry
     }
 
     /// <summary>The arguments that the client passed to CLIENT UNBLOCK, for the slow log.</summary>
-    private static List<byte[]> Given(CommandArgs args)
+    private static List<byte[]> ClientArguments(CommandArgs args)
     {
         List<byte[]> given = [];
-        for (int i = FirstGiven; i < args.Count; i++)
+        for (int i = FirstClientArgument; i < args.Count; i++)
             given.Add(args[i].ToArray());
 
         return given;
@@ -71,7 +71,7 @@ internal static class UnblockEntry
         context.Reply.Integer(
             Numbers.TryParseInteger(args[1], out long term)
             && Numbers.TryParseInteger(args[2], out long index)
-            && ClientCommands.ReasonOf(args, FirstGiven + 1) is { } reason
+            && ClientCommands.ReasonOf(args, FirstClientArgument + 1) is { } reason
             && context.Waiting.Unblock(new EntryPosition(term, index), reason));
     }
 }

@@ -18,7 +18,7 @@ internal sealed class UserBarrier(ClientServices services)
     // Requests that end at or before this position in the client's input were sent before the last barrier began, so
     // they need no new one.
     private long _coveredBytes;
-    private long _position;
+    private long _requestEnd;
 
     /// <summary>
     /// Whether the request that <see cref="Gate"/> has just checked needs a barrier, and must be checked again
@@ -32,18 +32,18 @@ internal sealed class UserBarrier(ClientServices services)
         if (command.Name is "auth" or "hello")
             return IsClientLogin(args);
 
-        return (command.Has(CommandFlags.Admin) || command.Has(CommandFlags.PubSub)) && session.Node is null
-            && command != ConnectionCommands.Peer && !IsNodesUser(session.User);
+        return (command.Has(CommandFlags.Admin) || command.Has(CommandFlags.PubSub)) && session.PeerUser is null
+            && command != ConnectionCommands.Peer && !IsClusterUser(session.User);
     }
 
     /// <summary>Records where the next request ends in the client's input.</summary>
-    public void Offer(long end) => _position = end;
+    public void SetRequestEnd(long end) => _requestEnd = end;
 
     /// <summary>Requests a barrier for the current request; false if the request must be decided without one.</summary>
     public bool TryRequest()
     {
         IConsensus consensus = services.Host.Consensus;
-        return IsRequested = _position > _coveredBytes
+        return IsRequested = _requestEnd > _coveredBytes
             && services.Host.Admission.State == NodeState.Up && consensus.State.Leader != 0
             && services.Scripts.Monitor.BusyError is null;
     }
@@ -52,7 +52,7 @@ internal sealed class UserBarrier(ClientServices services)
     /// Completes when this node has applied all acknowledged ACL changes, or when the read barrier fails or times out.
     /// </summary>
     /// <param name="received">Bytes that the client has sent so far.</param>
-    public async Task PassAsync(long received)
+    public async Task WaitAsync(long received)
     {
         (IsRequested, _coveredBytes) = (false, received);
         Completion passed = new();
@@ -88,5 +88,5 @@ internal sealed class UserBarrier(ClientServices services)
     /// <summary>
     /// Whether this is raft.cluster-user. Its commands form and repair the cluster, so they never wait for a barrier.
     /// </summary>
-    private bool IsNodesUser(AclUser user) => user.Name == services.Options.Raft.ClusterUser;
+    private bool IsClusterUser(AclUser user) => user.Name == services.Options.Raft.ClusterUser;
 }

@@ -17,7 +17,7 @@ internal sealed class UserHeaders(ClientServices services)
     /// <param name="admittedAt">
     /// When the connection was accepted without a password, by the leader's clock; otherwise 0.
     /// </param>
-    public byte[]? Of(string user, long admittedAt = 0)
+    public byte[]? ForClient(string user, long admittedAt = 0)
     {
         if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.ReplicatesUsers)
             return null;
@@ -44,9 +44,9 @@ internal sealed class UserHeaders(ClientServices services)
     /// The header for requests that another node has forwarded. That node may have checked them against stale users, so
     /// the revision -1 forces a new check, and a user that this node does not know counts as deleted.
     /// </summary>
-    public byte[]? OfProxied(string user)
+    public byte[]? ForForwardedRequest(string user)
     {
-        byte[]? own = Of(user);
+        byte[]? own = ForClient(user);
         return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
             isShared: services.Users.Replicated.TryFind(user, out _) || services.Users.Find(user) is null);
     }

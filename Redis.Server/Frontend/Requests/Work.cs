@@ -38,10 +38,10 @@ internal enum WorkKind : byte
     Advance,
 
     /// <summary>Fail a write whose outcome is unknown.</summary>
-    LoseWrite,
+    FailWrite,
 
     /// <summary>Fail the reads of a batch, because no leader has confirmed their read index.</summary>
-    LoseReads,
+    FailReads,
 
     /// <summary>Deliver a finished reply: the error for a refused write, or the reply to a forwarded request.</summary>
     Resolve,
@@ -61,15 +61,15 @@ internal readonly record struct Work(
     WorkKind Kind, RequestStream? Stream, long Number, LogEntry Entry = default, Action? Action = null,
     ProposalId Proposal = default)
 {
-    public static Work Apply(in LogEntry entry, in Proposer proposer, ProposalId name, Action? then) =>
-        new(WorkKind.Apply, proposer.Stream, proposer.Number, entry, then, name);
+    public static Work Apply(in LogEntry entry, in Proposer proposer, ProposalId proposalId, Action? then) =>
+        new(WorkKind.Apply, proposer.Stream, proposer.Number, entry, then, proposalId);
 
     public static Work ConfirmReads(RequestStream stream, long through) => new(WorkKind.ConfirmReads, stream, through);
 
     public static Work Advance(RequestStream stream) => new(WorkKind.Advance, stream, 0);
 
-    public static Work Lose(in Proposer waiter) =>
-        new(waiter.IsRead ? WorkKind.LoseReads : WorkKind.LoseWrite, waiter.Stream, waiter.Number);
+    public static Work Fail(in Proposer waiter) =>
+        new(waiter.IsRead ? WorkKind.FailReads : WorkKind.FailWrite, waiter.Stream, waiter.Number);
 
     public static Work Resolve(RequestStream stream, long number, ReadOnlyMemory<byte> reply) =>
         new(WorkKind.Resolve, stream, number, new LogEntry(default, default, 0, reply));

@@ -20,10 +20,10 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     private long _largestWrite;
     private long _backlog;
     private long _shrankAt;
-    private long _heldBack;
+    private long _holdCount;
 
     /// <summary>How often clients were held back.</summary>
-    public long HoldCount => Volatile.Read(ref _heldBack);
+    public long HoldCount => Volatile.Read(ref _holdCount);
 
     /// <summary>Whether the deadline has passed, so that writes must be refused.</summary>
     public bool IsOverdue { get; private set; }
@@ -45,7 +45,7 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
         {
             if (backlog > HighWatermark + _largestWrite)
             {
-                Volatile.Write(ref _heldBack, _heldBack + 1);
+                Volatile.Write(ref _holdCount, _holdCount + 1);
                 _shrankAt = time.GetTimestamp();
                 _capacity = new Completion();
             }

@@ -20,8 +20,8 @@ internal sealed class AccessComparison(
     private static readonly TimeSpan ShortInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stop = new();
-    private Dictionary<int, string> _found = [];
-    private Dictionary<int, string> _reported = [];
+    private Dictionary<int, string> _lastDifferences = [];
+    private Dictionary<int, string> _reportedDifferences = [];
 
     // The summaries of the peers that require a password, by node id. Null if this node requires a password too, or if
     // no peer does.
@@ -31,7 +31,7 @@ internal sealed class AccessComparison(
     public string Warning { get; private set; } = "";
 
     /// <summary>What this node requires of clients.</summary>
-    public AuthConfigSummary Own => AuthConfigSummary.Of(users, options.Raft, self.ClusterId);
+    public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, self.ClusterId);
 
     /// <summary>
     /// The error for a client's reads and writes if the leader requires a password that this node does not, and the
@@ -53,7 +53,7 @@ internal sealed class AccessComparison(
         if (login.Password.Length == 0 || login.User != users.Default)
             return AclText.Bytes($"-{RemoteLogin.NoPassword(UserDirectory.DefaultName)}\r\n");
 
-        return AuthConfigSummary.Of(users, options.Raft, self.ClusterId, login.Password) == leader ? null
+        return AuthConfigSummary.Compute(users, options.Raft, self.ClusterId, login.Password) == leader ? null
             : AclText.Bytes($"-{RemoteLogin.OtherPassword(UserDirectory.DefaultName)}\r\n");
     }
 
@@ -67,7 +67,7 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                bool isSettled = _found.Count == _reported.Count && _stricterPeers is null;
+                bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupView group = GroupView.Of(consensus, self);
                 if (admission.State == NodeState.Up && group.Leader is not null)
@@ -86,7 +86,7 @@ internal sealed class AccessComparison(
     private async Task CompareAsync(IReadOnlyList<Raft.Core.Member> members)
     {
         AuthConfigSummary?[] summaries = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
-        AuthConfigSummary own = Own;
+        AuthConfigSummary own = LocalSummary;
         Dictionary<int, AuthConfigSummary> stricter = [];
         Dictionary<int, string> found = [];
         for (int i = 0; i < members.Count; i++)
@@ -104,18 +104,18 @@ internal sealed class AccessComparison(
         _stricterPeers = stricter.Count > 0 ? stricter : null;
 
         // An operator changes one node after the other, so a difference counts only when two polls in a row find it.
-        Dictionary<int, string> lasting = found.Where(pair => _found.GetValueOrDefault(pair.Key) == pair.Value)
+        Dictionary<int, string> lasting = found.Where(pair => _lastDifferences.GetValueOrDefault(pair.Key) == pair.Value)
             .ToDictionary();
         foreach ((int id, string difference) in lasting)
         {
-            if (_reported.GetValueOrDefault(id) != difference)
+            if (_reportedDifferences.GetValueOrDefault(id) != difference)
                 logger.LogWarning("{Difference}. {Advice}", difference, Advice);
         }
 
-        if (_reported.Count > 0 && found.Count == 0)
+        if (_reportedDifferences.Count > 0 && found.Count == 0)
             logger.LogInformation("All nodes have the same users and passwords for clients again");
 
-        (_found, _reported) = (found, lasting);
+        (_lastDifferences, _reportedDifferences) = (found, lasting);
         Warning = string.Join("; ", lasting.Values);
     }
 

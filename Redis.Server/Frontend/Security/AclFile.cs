@@ -66,19 +66,19 @@ internal static class AclFile
         {
             errors.Append($"{path}:{number}: unbalanced quotes in acl line. ");
         }
-        else if (words.Count < 2 || AclText.Of(words[0]) != "user")
+        else if (words.Count < 2 || AclText.Decode(words[0]) != "user")
         {
             errors.Append($"{path}:{number} should start with user keyword followed by the username. ");
         }
         else if (!AclRules.IsValidName(words[1]))
         {
-            errors.Append($"'{path}:{number}: username '{AclText.Of(words[1])}' contains invalid characters. ");
+            errors.Append($"'{path}:{number}: username '{AclText.Decode(words[1])}' contains invalid characters. ");
         }
-        else if (users.ContainsKey(AclText.Of(words[1])))
+        else if (users.ContainsKey(AclText.Decode(words[1])))
         {
-            errors.Append($"WARNING: Duplicate user '{AclText.Of(words[1])}' found on line {number}. ");
+            errors.Append($"WARNING: Duplicate user '{AclText.Decode(words[1])}' found on line {number}. ");
         }
-        else if (!AclRules.TryMerge([.. words.Skip(2).Select(word => AclText.Of(word))], out List<string> merged,
+        else if (!AclRules.TryMerge([.. words.Skip(2).Select(word => AclText.Decode(word))], out List<string> merged,
             out _))
         {
             errors.Append($"{path}:{number}: Unmatched parenthesis in selector definition.");
@@ -87,7 +87,7 @@ internal static class AclFile
         {
             AclRights rights = rules.NewUser();
             if (TryApply($"{path}:{number}", merged, rules, rights, errors))
-                users.Add(AclText.Of(words[1]), rights.Complete());
+                users.Add(AclText.Decode(words[1]), rights.Complete());
         }
     }
 

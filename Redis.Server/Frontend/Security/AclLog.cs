@@ -17,16 +17,16 @@ internal sealed record AclLogEntry(AclReason Reason, AclContext Context, string 
     public long UpdatedAt { get; } = Platform.UtcNow.ToUnixTimeMilliseconds();
 
     /// <summary>The monotonic timestamp of the latest occurrence.</summary>
-    public long At { get; set; } = Platform.Timestamp;
+    public long Timestamp { get; set; } = Platform.Timestamp;
 
-    public TimeSpan Age => Platform.ElapsedSince(At);
+    public TimeSpan Age => Platform.ElapsedSince(Timestamp);
 
     /// <summary>
     /// Whether another denial repeats this one, and so increments its count instead of adding an entry.
     /// </summary>
     public bool IsRepeatedBy(AclLogEntry other) =>
         Reason == other.Reason && Context == other.Context && Object == other.Object && User == other.User
-        && Stopwatch.GetElapsedTime(At, other.At) <= AclLog.MergeWindow;
+        && Stopwatch.GetElapsedTime(Timestamp, other.Timestamp) <= AclLog.MergeWindow;
 }
 
 /// <summary>ACL LOG: the denials on this node, newest first. Thread-safe.</summary>

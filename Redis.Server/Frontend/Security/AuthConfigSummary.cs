@@ -17,19 +17,19 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
     public IReadOnlyList<string> Words => [RequiresPassword ? Yes : No, Digest];
 
     /// <param name="users">The users of this node.</param>
-    /// <param name="nodes">Supplies raft.cluster-user. Only peers log in as that user, so the digest omits it.</param>
+    /// <param name="raftOptions">Supplies raft.cluster-user. Only peers log in as that user, so the digest omits it.</param>
     /// <param name="clusterId">Salts the digest.</param>
     /// <param name="requirePass">
     /// The hash of a password, or null. If given, the summary is computed as if requirepass were set to that password.
     /// </param>
-    public static AuthConfigSummary Of(UserDirectory users, RaftSection nodes, string clusterId,
+    public static AuthConfigSummary Compute(UserDirectory users, RaftSection raftOptions, string clusterId,
         string? requirePass = null)
     {
         StringBuilder text = new(clusterId);
         foreach (AclUser user in users.All)
         {
             bool isReplicated = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
-            bool isClusterUser = user.Name == AclText.OfOption(nodes.ClusterUser) && user != users.Default;
+            bool isClusterUser = user.Name == AclText.FromOption(raftOptions.ClusterUser) && user != users.Default;
             if (!isReplicated && !isClusterUser)
             {
                 AclRights rights = user.Rights;

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// Warns when a certificate of this node has expired or expires soon: at startup, after a reload, and daily.
 /// </summary>
-internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExpiry>> terms, ILogger logger)
+internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExpiry>> getExpiries, ILogger logger)
     : IDisposable
 {
     private static readonly TimeSpan WarningPeriod = TimeSpan.FromDays(30);
@@ -25,7 +25,7 @@ internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExp
     /// <summary>Logs any warnings that are due. Not thread-safe.</summary>
     public void Check(DateTime now)
     {
-        IReadOnlyList<CertificateExpiry> current = terms();
+        IReadOnlyList<CertificateExpiry> current = getExpiries();
         if (ReferenceEquals(current, _known) && now - _lastCheckedAt < Day)
             return;
 
@@ -49,6 +49,6 @@ internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExp
         }
     }
 
-    private static string Advice(CertificateExpiry term) =>
-        $"write a new one and its key into files and CONFIG SET {term.Option} FILE {term.Option.Replace("cert", "key", StringComparison.Ordinal)} FILE";
+    private static string Advice(CertificateExpiry expiry) =>
+        $"write a new one and its key into files and CONFIG SET {expiry.Option} FILE {expiry.Option.Replace("cert", "key", StringComparison.Ordinal)} FILE";
 }

@@ -82,7 +82,7 @@ internal static class ConfiguredUsers
 
     private static void Add(UserDirectory users, HashSet<string> seen, Directive directive)
     {
-        string[] words = [.. directive.Arguments.Select(word => AclText.OfOption(word))];
+        string[] words = [.. directive.Arguments.Select(word => AclText.FromOption(word))];
         AclRules rules = users.Rules;
         if (!AclRules.IsValidName(AclText.Bytes(words[0])))
             throw InvalidDirective(directive, words[0], AclRules.InvalidName["ERR ".Length..]);
@@ -117,7 +117,7 @@ internal static class ConfiguredUsers
     private static ConfigurationException InvalidDirective(Directive directive, string word, string reason)
     {
         string name = directive.Arguments[0];
-        bool isSafeToShow = word is ['+' or '-' or '~' or '%' or '&' or '(', ..] || word == AclText.OfOption(name);
+        bool isSafeToShow = word is ['+' or '-' or '~' or '%' or '&' or '(', ..] || word == AclText.FromOption(name);
         return (directive
             with
         { Text = $"user {name} (hidden)" })

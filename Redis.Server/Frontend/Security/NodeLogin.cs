@@ -28,6 +28,6 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
         options.ClusterPassword.Length > 0
         && name.SequenceEqual(ByteText.Encode(options.ClusterUser))
         && AclPassword.AreEqual(password, ByteText.Encode(options.ClusterPassword))
-            ? new AclUser(AclText.Of(name), Rights)
+            ? new AclUser(AclText.Decode(name), Rights)
             : null;
 }

@@ -5,7 +5,7 @@ internal static class RenamedCommands
 {
     /// <summary>Builds the command table that clients see. An empty new name disables a command.</summary>
     /// <exception cref="ConfigurationException">A command is unknown, or a new name is already in use.</exception>
-    public static CommandTable Of(CommandTable table, IReadOnlyList<Directive> renames)
+    public static CommandTable BuildTable(CommandTable table, IReadOnlyList<Directive> renames)
     {
         if (renames.Count == 0)
             return table;

@@ -35,15 +35,15 @@ internal sealed class SecretArguments(OptionTable options)
     {
         "auth" => index > 0,
         "acl|setuser" => index > 1,
-        "hello" => IsSecretOf(HelloClauses, args, 2, index),
-        "migrate" => IsSecretOf(MigrateClauses, args, 6, index),
+        "hello" => IsSecretInClauses(HelloClauses, args, 2, index),
+        "migrate" => IsSecretInClauses(MigrateClauses, args, 6, index),
         "config|set" =>
             index > 1 && (index % 2 == 0 ? Find(args[index]) is null : IsSecretValue(Find(args[index - 1]))),
 
         // CONFIG GET requirepass PASSWORD is probably a mistyped CONFIG SET.
         "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null,
         "raft.config" =>
-            index > 1 && IsSecretOfRaft(Find(args[2]) ?? options.Find($"raft.{ByteText.Decode(args[2])}"), index),
+            index > 1 && IsSecretInRaftConfig(Find(args[2]) ?? options.Find($"raft.{ByteText.Decode(args[2])}"), index),
 
         // The remaining arguments are an arbitrary nested command, which may contain a password.
         "command|getkeys" or "command|getkeysandflags" => index > 2,
@@ -56,14 +56,14 @@ internal sealed class SecretArguments(OptionTable options)
     /// <summary>The value of an unknown option is secret too: its name may be a mistyped requirepass.</summary>
     private static bool IsSecretValue(Option? option) => option is null || option.Has(OptionFlags.Sensitive);
 
-    private static bool IsSecretOfRaft(Option? option, int index) =>
+    private static bool IsSecretInRaftConfig(Option? option, int index) =>
         option is null || (index > 2 && IsSecretValue(option));
 
     /// <summary>
     /// Whether the argument at an index is secret, in a command whose keyword clauses begin at
     /// <paramref name="start"/>.
     /// </summary>
-    private static bool IsSecretOf(Clause[] clauses, CommandArgs args, int start, int index)
+    private static bool IsSecretInClauses(Clause[] clauses, CommandArgs args, int start, int index)
     {
         int at = start;
         while (at <= index)

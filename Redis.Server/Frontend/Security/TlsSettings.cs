@@ -12,9 +12,9 @@ namespace Redis.Server.Frontend;
 internal sealed class TlsSettings
 {
     private TlsSettings(SslServerAuthenticationOptions server, SslClientAuthenticationOptions client,
-        IReadOnlyList<CertificateExpiry> terms)
+        IReadOnlyList<CertificateExpiry> expiries)
     {
-        CertificateExpiries = terms;
+        CertificateExpiries = expiries;
         Server = server;
         Client = client;
     }
@@ -46,11 +46,11 @@ internal sealed class TlsSettings
 
         SslProtocols protocols = Protocols(tls.Protocols);
         CipherSuitesPolicy? ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
-        X509ChainPolicy trust = Trust(options);
-        SslStreamCertificateContext identity = Identity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass);
+        X509ChainPolicy trust = LoadTrustPolicy(options);
+        SslStreamCertificateContext identity = LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass);
         SslStreamCertificateContext clientIdentity = tls.ClientCertFile.Length == 0
             ? identity
-            : Identity(options, tls.ClientCertFile,
+            : LoadIdentity(options, tls.ClientCertFile,
                 tls.ClientKeyFile.Length > 0 ? tls.ClientKeyFile : tls.ClientCertFile, tls.ClientKeyFilePass);
         return new TlsSettings(
             new SslServerAuthenticationOptions
@@ -97,9 +97,9 @@ internal sealed class TlsSettings
     {
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
-            ? Trust(options) : Offline(X509ChainTrustMode.System);
+            ? LoadTrustPolicy(options) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? identity = tls.CertFile.Length > 0
-            ? Identity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass) : null;
+            ? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass) : null;
         return host => new SslClientAuthenticationOptions
         {
             TargetHost = host,
@@ -135,7 +135,7 @@ internal sealed class TlsSettings
     /// <summary>
     /// A chain policy that never downloads anything, because a peer could put any URL into its certificate.
     /// </summary>
-    private static X509ChainPolicy Offline(X509ChainTrustMode trust) => new()
+    private static X509ChainPolicy OfflinePolicy(X509ChainTrustMode trust) => new()
     {
         TrustMode = trust,
         RevocationMode = X509RevocationMode.NoCheck,
@@ -158,9 +158,9 @@ internal sealed class TlsSettings
         return protocols;
     }
 
-    private static X509ChainPolicy Trust(ServerOptions options)
+    private static X509ChainPolicy LoadTrustPolicy(ServerOptions options)
     {
-        X509ChainPolicy policy = Offline(X509ChainTrustMode.CustomRootTrust);
+        X509ChainPolicy policy = OfflinePolicy(X509ChainTrustMode.CustomRootTrust);
         List<string> files = options.Tls.CaCertFile.Length > 0 ? [options.ResolvePath(options.Tls.CaCertFile)] : [];
         try
         {
@@ -205,7 +205,7 @@ internal sealed class TlsSettings
         return found.Count > 0 ? found : throw new FormatException($"{what}: there is no PEM certificate in '{path}'");
     }
 
-    private static SslStreamCertificateContext Identity(ServerOptions options, string certFile, string keyFile,
+    private static SslStreamCertificateContext LoadIdentity(ServerOptions options, string certFile, string keyFile,
         string passphrase)
     {
         string certPath = options.ResolvePath(certFile);

@@ -83,7 +83,7 @@ internal sealed class UserDirectory
             return _users.GetValueOrDefault(name);
     }
 
-    public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Of(name));
+    public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Decode(name));
 
     /// <summary>Looks up a local user, even if a replicated user hides it.</summary>
     public AclRights? FindLocal(string name)
@@ -135,7 +135,7 @@ internal sealed class UserDirectory
     /// <summary>Makes requirepass the default user's only password. An empty password means nopass.</summary>
     public void SetDefaultPassword(string password)
     {
-        string[] rules = password.Length > 0 ? ["resetpass", ">" + AclText.OfOption(password)] : ["nopass"];
+        string[] rules = password.Length > 0 ? ["resetpass", ">" + AclText.FromOption(password)] : ["nopass"];
         AclRights before;
         lock (_lock)
             before = _local[DefaultName];

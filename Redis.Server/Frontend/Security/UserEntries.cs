@@ -48,18 +48,18 @@ internal sealed class UserEntries(UserDirectory users)
     /// Whether ACL SETUSER has a rule that is invalid for any user. Such a request is kept out of the log, because the
     /// invalid rule may be a plaintext password whose prefix was forgotten.
     /// </summary>
-    public bool HasInvalidRule(CommandArgs args) => users.Rules.HasInvalidRule(AclText.Of(args, 3));
+    public bool HasInvalidRule(CommandArgs args) => users.Rules.HasInvalidRule(AclText.Decode(args, 3));
 
     /// <summary>
     /// Maps each hashed password-removal rule back to the rule as typed, so that errors can quote the original.
     /// </summary>
-    public static Dictionary<string, string> HiddenRules(CommandArgs args)
+    public static Dictionary<string, string> TypedRulesByHash(CommandArgs args)
     {
         Dictionary<string, string> hidden = [];
         for (int i = 3; i < args.Count; i++)
         {
             if (args[i] is [(byte)'<', ..])
-                hidden[AclText.Of(WithoutPassword(args[i]))] = AclText.Of(args[i]);
+                hidden[AclText.Decode(WithoutPassword(args[i]))] = AclText.Decode(args[i]);
         }
 
         return hidden;
@@ -71,7 +71,7 @@ internal sealed class UserEntries(UserDirectory users)
     /// </summary>
     public string? CheckPeerLockout(CommandArgs args, ServerOptions options)
     {
-        string nodes = AclText.OfOption(options.Raft.ClusterUser);
+        string nodes = AclText.FromOption(options.Raft.ClusterUser);
         string password = options.PeerCredentials?.Password ?? "";
         AclRights? before = users.Find(nodes)?.Rights;
         bool deletes = args.Is(1, "deluser"u8);
@@ -81,8 +81,8 @@ internal sealed class UserEntries(UserDirectory users)
         AclRights? after = before;
         for (int i = 2; i < (deletes ? args.Count : 3); i++)
         {
-            if (AclText.Of(args[i]) == nodes)
-                after = deletes ? null : Changed(before, args);
+            if (AclText.Decode(args[i]) == nodes)
+                after = deletes ? null : RightsAfterSetUser(before, args);
         }
 
         return after is not null && AllowsPeerLogin(after, password)
@@ -97,12 +97,12 @@ internal sealed class UserEntries(UserDirectory users)
         && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
 
     /// <summary>The rights after ACL SETUSER, or the current rights if it would fail.</summary>
-    private AclRights Changed(AclRights before, CommandArgs args) =>
-        users.Rules.Apply(before, AclText.Of(args, 3), out AclRights after) is null ? after : before;
+    private AclRights RightsAfterSetUser(AclRights before, CommandArgs args) =>
+        users.Rules.Apply(before, AclText.Decode(args, 3), out AclRights after) is null ? after : before;
 
     private byte[] RewriteSet(CommandArgs args, int groupVersion)
     {
-        string name = AclText.Of(args[2]);
+        string name = AclText.Decode(args[2]);
         AclRights? own = users.FindLocal(name);
         List<byte[]> words =
         [
@@ -132,7 +132,7 @@ internal sealed class UserEntries(UserDirectory users)
         for (int i = 2; i < args.Count; i++)
         {
             words.Add(args[i].ToArray());
-            words.Add(users.FindLocal(AclText.Of(args[i])) is null ? No : Yes);
+            words.Add(users.FindLocal(AclText.Decode(args[i])) is null ? No : Yes);
         }
 
         return FrameRewriting.Build(words, default, 0);
@@ -140,17 +140,17 @@ internal sealed class UserEntries(UserDirectory users)
 
     private void Set(CommandContext context, CommandArgs args)
     {
-        string name = AclText.Of(args[1]);
+        string name = AclText.Decode(args[1]);
         AclRules rules = new(users.Table, args.Is(2, Yes), context.Version);
         bool isConfiguredLocally = args.Is(3, Yes);
         if (!users.Replicated.TryFind(name, out AclRights? before))
-            before = isConfiguredLocally ? rules.Parse(AclText.Of(args[4])) : null;
+            before = isConfiguredLocally ? rules.Parse(AclText.Decode(args[4])) : null;
 
         if (!AclRules.IsValidName(args[1]))
         {
             context.Reply.Error(AclRules.InvalidName);
         }
-        else if (rules.Apply(before ?? rules.NewUser(), AclText.Of(args, FirstRule), out AclRights after) is { } error)
+        else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, FirstRule), out AclRights after) is { } error)
         {
             // The entry has only password hashes; the client's node can put the typed password back into the error. It
             // must not do so for RAFT.ONCE, whose reply is stored and must be identical on all nodes.
@@ -160,7 +160,7 @@ internal sealed class UserEntries(UserDirectory users)
         else
         {
             users.Replicated.Set(name, after, isConfiguredLocally);
-            context.Common?.Changed(CommonKind.User, name);
+            context.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             context.Reply.Ok();
         }
     }
@@ -170,7 +170,7 @@ internal sealed class UserEntries(UserDirectory users)
         int deleted = 0;
         for (int i = 1; i < args.Count; i += 2)
         {
-            if (AclText.Of(args[i]) == UserDirectory.DefaultName)
+            if (AclText.Decode(args[i]) == UserDirectory.DefaultName)
             {
                 context.Reply.Error(AclRules.CannotRemoveDefault);
                 return;
@@ -179,11 +179,11 @@ internal sealed class UserEntries(UserDirectory users)
 
         for (int i = 1; i < args.Count; i += 2)
         {
-            string name = AclText.Of(args[i]);
+            string name = AclText.Decode(args[i]);
             if (users.Replicated.Delete(name, args.Is(i + 1, Yes)))
             {
                 deleted++;
-                context.Common?.Changed(CommonKind.User, name);
+                context.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             }
         }
 

@@ -71,7 +71,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         if (_untimedCalls > 0)
             nanoseconds = ShareWithUntimedCalls(nanoseconds, client);
 
-        Statistics.OnExecuted(command.Form?.Of ?? command, nanoseconds, failed, _options.LatencyTracking);
+        Statistics.OnExecuted(command.Form?.ClientCommand ?? command, nanoseconds, failed, _options.LatencyTracking);
         client?.AddCommandTime(nanoseconds);
         if (HotKeys is not null && args.Count > 0)
             HotKeys.OnExecuted(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
@@ -81,7 +81,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
             Latency.Add(command.Has(CommandFlags.Fast) ? "fast-command" : "command", microseconds / 1000);
     }
 
-    void ICommandMeter.Ran(
+    void ICommandMeter.OnExecuted(
         Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
         Ran(command, args, started, failed, (RequestStream?)client, replyBytes);
 

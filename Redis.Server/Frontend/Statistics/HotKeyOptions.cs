@@ -24,7 +24,7 @@ internal sealed class HotKeyOptions
     /// <summary>SLOTS: the slots whose keys are counted; null for all.</summary>
     public BitArray? Slots { get; private set; }
 
-    public bool Has(int slot) => Slots is null || Slots[slot];
+    public bool IncludesSlot(int slot) => Slots is null || Slots[slot];
 
     /// <summary>Parses the command; returns null after writing an error reply.</summary>
     /// <param name="args">The whole command.</param>
@@ -72,10 +72,10 @@ internal sealed class HotKeyOptions
         int ranges = 0;
         for (int first = 0; first < KeySlot.Count; first++)
         {
-            if (!Has(first))
+            if (!IncludesSlot(first))
                 continue;
             int last = first;
-            while (last + 1 < KeySlot.Count && Has(last + 1))
+            while (last + 1 < KeySlot.Count && IncludesSlot(last + 1))
                 last++;
             reply.ArrayHeader(first == last ? 1 : 2);
             reply.Integer(first);

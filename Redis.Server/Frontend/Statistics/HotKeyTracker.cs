@@ -57,7 +57,7 @@ internal sealed class HotKeyTracker
         _all.Add(nanoseconds, bytes);
         _keys.Clear();
         if (!KeyFinder.TryFind(command, args, _keys) || _keys.Count == 0
-            || !_options.Has(KeySlot.Of(args[_keys[0].Position])))
+            || !_options.IncludesSlot(KeySlot.Of(args[_keys[0].Position])))
         {
             return;
         }

@@ -16,7 +16,7 @@ internal interface IClientIdentity
     /// Whether its last MULTI or EXEC was in lower case. Their bytes are not kept, and MONITOR must show them in the
     /// case that the client used.
     /// </summary>
-    bool WritesLowerCase { get; }
+    bool SentLowerCaseMultiExec { get; }
 
     /// <summary>Reports the duration of one of the client's commands.</summary>
     void AddCommandTime(long nanoseconds)

@@ -14,7 +14,7 @@ internal static class LatencyCommands
         [
             new LocalCommand("doctor", 2, Admin, AclCategories.None, Doctor),
             new LocalCommand("graph", 3, Admin, AclCategories.None, Graph),
-            HelpRow.Of("LATENCY"),
+            HelpSubcommand.Create("LATENCY"),
             new LocalCommand("histogram", -2, Admin, AclCategories.None, Histogram),
             new LocalCommand("history", 3, Admin, AclCategories.None, History),
             new LocalCommand("latest", 2, Admin, AclCategories.None, Latest),

@@ -22,7 +22,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : IScriptCallObserver
 
     /// <summary>Shows an executed command, unless it is an administrative one.</summary>
     public void Show(Command command, CommandArgs args, IClientIdentity client) =>
-        Show(command, args, client.Database, client.Address, client.WritesLowerCase);
+        Show(command, args, client.Database, client.Address, client.SentLowerCaseMultiExec);
 
     /// <summary>Shows a script when it starts, so that it precedes the commands that it calls.</summary>
     public void ShowScript(Command command, CommandArgs args, IClientIdentity client) =>

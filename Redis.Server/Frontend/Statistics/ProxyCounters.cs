@@ -30,7 +30,7 @@ internal sealed class ProxyCounters
     /// Counts requests for which this follower sends a proposal or a read index request to the leader. The follower
     /// produces their replies itself, so they never count as outstanding.
     /// </summary>
-    public void Forwarded(int requests) => Interlocked.Add(ref _requests, requests);
+    public void OnSubmittedToLeader(int requests) => Interlocked.Add(ref _requests, requests);
 
     public void OnReplied() => Interlocked.Decrement(ref _outstanding);
 

@@ -11,5 +11,5 @@ internal sealed class ScriptIdentity : IClientIdentity
 
     public string Name => "";
 
-    public bool WritesLowerCase => false;
+    public bool SentLowerCaseMultiExec => false;
 }

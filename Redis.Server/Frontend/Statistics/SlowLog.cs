@@ -31,9 +31,9 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
     {
         long now = Platform.UtcNow.ToUnixTimeSeconds();
         Statistics = (Statistics.Count + 1, Math.Max(Statistics.Longest, microseconds), Statistics.Sum + microseconds);
-        bool isLowerCase = client is { WritesLowerCase: true };
+        bool isLowerCase = client is { SentLowerCaseMultiExec: true };
         IReadOnlyList<byte[]> words = command.Form is { } form
-            ? [.. NamesOf(form.Of, isLowerCase || client is null), .. form.Arguments(args)]
+            ? [.. NamesOf(form.ClientCommand, isLowerCase || client is null), .. form.Arguments(args)]
             : args.Count > 0 ? Shorten(command, args)
             : [command.FullNameIn(isLowerCase)]; // MULTI and DISCARD arrive here without arguments
         _entries.AddFirst(

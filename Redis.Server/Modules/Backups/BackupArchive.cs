@@ -104,7 +104,7 @@ internal static class BackupArchive
                 summary = summary with
                 {
                     HasKeys = start.ReadPreamble() || summary.HasKeys,
-                    Origins = [.. summary.Origins, .. BackupOrigins.In(start.Extras)],
+                    Origins = [.. summary.Origins, .. BackupOrigins.ReadFrom(start.Extras)],
                 };
             }
 

@@ -18,7 +18,7 @@ internal sealed class BackupCatalog
     {
         _store = store;
         IReadOnlyList<string> names = store.List();
-        Archive = ArchiveName.In(names);
+        Archive = ArchiveName.ParseAll(names);
         _markers = store.IsAtomic ? [] : [.. names.Where(BackupName.IsUnfinished)];
         _all =
         [
@@ -92,7 +92,7 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>The same cluster's backup before this one, or null.</summary>
-    public string? Before(string name) => _all.Find(backup => backup.Name == name) is { } known
+    public string? FindPrevious(string name) => _all.Find(backup => backup.Name == name) is { } known
         ? (ClusterOf(known)?.Backups ?? _all).SkipWhile(backup => backup != known).Skip(1)
             .FirstOrDefault(backup => !backup.IsUnfinished)?.Name
         : null;
@@ -152,7 +152,7 @@ internal sealed class BackupCatalog
         if (remaining.Count <= 1)
             return remaining.FirstOrDefault() ?? clusters[0];
 
-        HashSet<string> target = [.. targetGroups().Select(id => id[..BackupName.ClusterLength])];
+        HashSet<string> target = [.. targetGroups().Select(id => id[..BackupName.ShortIdLength])];
         Cluster? own = remaining.Find(cluster => cluster.Groups.Overlaps(target));
         remaining = remaining.FindAll(cluster => cluster == own || !remaining.Exists(other => other.Succeeds(cluster)));
         if (remaining is [var only])
@@ -212,7 +212,7 @@ internal sealed class BackupCatalog
 
     private void Delete(StoredBackup backup, Action<string> output)
     {
-        if (TryDelete(backup.Name, output) && backup.IsMarked)
+        if (TryDelete(backup.Name, output) && backup.HasUnfinishedMarker)
             TryDelete(backup.Name + BackupName.Unfinished, output);
     }
 

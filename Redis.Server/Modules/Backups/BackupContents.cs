@@ -14,12 +14,12 @@ internal sealed record BackedUpGroup(string Id, IReadOnlyList<string> Slots, lon
     public IReadOnlyList<string> Arriving { get; init; } = [];
 
     /// <summary>The prefix of the id that messages and file names use.</summary>
-    public string ShortId => Id[..BackupName.ClusterLength];
+    public string ShortId => Id[..BackupName.ShortIdLength];
 
     /// <summary>The owned and the importing slots.</summary>
     /// <exception cref="FormatException">A range is malformed.</exception>
     public IReadOnlyList<SlotRange> Ranges() =>
-        [.. SlotText.Ranges(Slots, SlotRole.Stable), .. SlotText.Ranges(Arriving, SlotRole.Importing)];
+        [.. SlotText.ParseRanges(Slots, SlotRole.Stable), .. SlotText.ParseRanges(Arriving, SlotRole.Importing)];
 
     /// <summary>The name of its RDB file in the archive.</summary>
     public string FileName => $"{Id}.rdb";

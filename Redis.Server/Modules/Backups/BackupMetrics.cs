@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Metrics of backups and restores. Alerts and the cluster page read them by name.</summary>
 internal static class BackupMetrics
 {
-    public static void Publish(ClientServices services, LogArchiver archiver)
+    public static void Register(ClientServices services, LogArchiver archiver)
     {
         MetricRegistry metrics = services.Metrics;
         BackupTimes times = services.Context.BackupTimes;
@@ -14,7 +14,7 @@ internal static class BackupMetrics
             () => SinceLastBackup() ?? (Interval() is null ? null : SecondsSince(services.StartedAt)), "s");
         metrics.Gauge("raft.backup.interval.seconds", "backup-every of this node", Interval, "s");
         metrics.Gauge("raft.restore.unfinished", "1 while a restore is in progress and writes are refused",
-            () => restoring.IsOn ? 1 : 0);
+            () => restoring.IsInProgress ? 1 : 0);
         metrics.Gauge(
             "raft.archive.overdue.seconds", "Seconds by which the log archive lags beyond backup-archive-every",
             () => archiver.OverdueSeconds, "s");

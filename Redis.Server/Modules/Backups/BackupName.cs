@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Backups;
 internal static class BackupName
 {
     /// <summary>The length of a group's short id.</summary>
-    public const int ClusterLength = 8;
+    public const int ShortIdLength = 8;
 
     public const string Extension = ".tar";
 
@@ -21,13 +21,13 @@ internal static class BackupName
 
     private const string Prefix = "redis-raft-";
 
-    public static string ShortId(string groupId) => groupId[..ClusterLength];
+    public static string ShortId(string groupId) => groupId[..ShortIdLength];
 
     /// <summary>Whether an operator's text, which is a prefix of an id, selects the group with this short id.</summary>
     public static bool Matches(string shortId, string prefix) =>
-        shortId.StartsWith(prefix[..Math.Min(prefix.Length, ClusterLength)], StringComparison.OrdinalIgnoreCase);
+        shortId.StartsWith(prefix[..Math.Min(prefix.Length, ShortIdLength)], StringComparison.OrdinalIgnoreCase);
 
-    public static string Of(DateTimeOffset time, string groupId) => string.Create(CultureInfo.InvariantCulture,
+    public static string Create(DateTimeOffset time, string groupId) => string.Create(CultureInfo.InvariantCulture,
         $"{Prefix}{time.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}-{ShortId(groupId)}{Extension}");
 
     public static bool IsBackup(string name) =>
@@ -39,6 +39,6 @@ internal static class BackupName
 
     /// <summary>The group in a backup's name, or null.</summary>
     public static string? GroupOf(string name) =>
-        name[Prefix.Length..^Extension.Length].Split('-') is [[.., 'Z'], { Length: ClusterLength } group]
+        name[Prefix.Length..^Extension.Length].Split('-') is [[.., 'Z'], { Length: ShortIdLength } group]
             && group.All(char.IsAsciiHexDigitLower) ? group : null;
 }

@@ -64,7 +64,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         int attempts = 0;
         while (true)
         {
-            IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, addresses);
+            IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(access, addresses);
             DateTimeOffset time = WaitForFreeName(groups[0].Id);
             using SlotHold hold = new(access, groups);
             IReadOnlyList<BackedUpGroup>? saved = hold.TryBegin();
@@ -72,11 +72,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             {
                 using SnapshotStreams snapshots = SnapshotStreams.Of(groups, RequestSnapshot, hold.Renew);
                 using CancellationTokenRegistration stopping = stop.Register(snapshots.Dispose);
-                if (hold.HasHeld())
+                if (hold.VerifyNothingMoved())
                 {
                     BackupContents contents =
                         new(time, [.. saved.Zip(snapshots.Files, (share, file) => share with { Size = file.Length })]);
-                    string name = BackupName.Of(time, groups[0].Id);
+                    string name = BackupName.Create(time, groups[0].Id);
                     store.Put(name, stream => BackupArchive.Write(stream, contents, snapshots.Files),
                         stream => BackupArchive.Read(stream, onChunk: (_, _) => stop.ThrowIfCancellationRequested()));
                     return (name, contents);
@@ -86,7 +86,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             // After the timeout, fail at once if migrations could not be paused. If they were paused but keys moved
             // during the snapshots, allow several attempts, because one slow attempt can use up the timeout.
             if (Stopwatch.GetElapsedTime(start) > MigrationTimeout && (saved is null || ++attempts == MaxAttempts))
-                throw new IOException(hold.Obstacle);
+                throw new IOException(hold.FailureReason);
 
             stop.WaitHandle.WaitOne(PollInterval);
             stop.ThrowIfCancellationRequested();
@@ -139,7 +139,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         while (true)
         {
             DateTimeOffset time = DateTimeOffset.UtcNow;
-            string name = BackupName.Of(time, groupId);
+            string name = BackupName.Create(time, groupId);
             if (!used.Contains(name) && !used.Contains(name + BackupName.Unfinished))
                 return time;
 
@@ -164,7 +164,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     /// <summary>Records the backup in each group's log, for the schedule and the metrics.</summary>
     private void RecordCompletion(BackupContents contents)
     {
-        foreach (MappedGroup group in ClusterMap.Ask(access, addresses)
+        foreach (MappedGroup group in ClusterMap.Discover(access, addresses)
             .Where(group => contents.Groups.Any(one => one.Id == group.Id)))
         {
             using LeaderLink leader = new(access, group.Addresses);

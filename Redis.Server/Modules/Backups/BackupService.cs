@@ -22,7 +22,7 @@ internal sealed class BackupService : IModuleService
         _restoreLog = new RestoreLog(
             services.Context.Restoring, () => services.Host.Time, services.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(services);
-        BackupMetrics.Publish(services, _archiver);
+        BackupMetrics.Register(services, _archiver);
         services.InfoRows.Add("raft_warnings", WriteWarnings);
         services.InfoRows.Add("raft_stats", _archiver.WriteInfo);
     }

@@ -6,10 +6,10 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>The destination of one group of a backup.</summary>
 /// <param name="Group">The group, if it exists already.</param>
-/// <param name="Named">
+/// <param name="NamedNodes">
 /// The nodes that the operator named for it. Nodes that are not in a cluster yet will join the group.
 /// </param>
-internal sealed record RestoreDestination(MappedGroup? Group, IReadOnlyList<string> Named);
+internal sealed record RestoreDestination(MappedGroup? Group, IReadOnlyList<string> NamedNodes);
 
 /// <summary>
 /// Assigns a destination to each group of a backup, and checks everything that could make the restore fail. It only
@@ -57,9 +57,9 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
             if (destination.Group is { } group)
                 CheckGroup(group, needsSharding);
 
-            foreach (string node in destination.Named.Union(destination.Group?.Addresses ?? []))
+            foreach (string node in destination.NamedNodes.Union(destination.Group?.Addresses ?? []))
             {
-                if (AskNode(node, isRequired: destination.Named.Contains(node)) is not { } info)
+                if (AskNode(node, isRequired: destination.NamedNodes.Contains(node)) is not { } info)
                     continue;
 
                 // A node may have several addresses, so compare its run id.
@@ -82,7 +82,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
 
     private List<RestoreDestination> FindDestinations()
     {
-        GroupFounding founding = new(request.Access, output);
+        GroupBootstrapper founding = new(request.Access, output);
         List<(string Id, string[] Members, IReadOnlyList<string> Named)> formed = [];
         List<RestoreDestination> unformed = [];
         foreach (IReadOnlyList<string> nodes in request.Groups)
@@ -108,7 +108,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
 
         return
         [
-            .. ClusterMap.Ask(request.Access, [.. formed.Select(group => group.Members)]).Select(group =>
+            .. ClusterMap.Discover(request.Access, [.. formed.Select(group => group.Members)]).Select(group =>
                 new RestoreDestination(
                     group, [.. formed.Where(one => one.Id == group.Id).SelectMany(one => one.Named)])),
             .. unformed,
@@ -117,7 +117,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
 
     private void CheckGroup(MappedGroup group, bool needsSharding)
     {
-        string name = $"group {group.Id[..BackupName.ClusterLength]} ({group.Addresses[0]})";
+        string name = $"group {group.Id[..BackupName.ShortIdLength]} ({group.Addresses[0]})";
         RaftInfo leader = new(Call(group.Addresses[0], "INFO", "raft", "replication", "keyspace").Text);
         if (leader.IsLeader && leader.Field("role") == "slave")
             throw new IOException($"{name} replicates from a Redis: stop that with REPLICAOF NO ONE");

@@ -114,10 +114,10 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     /// </summary>
     private void Prepare(BackupContents contents, IReadOnlyList<RestoreDestination> destinations)
     {
-        GroupFounding founding = new(request.Access, Output);
+        GroupBootstrapper founding = new(request.Access, Output);
         string[] ids = [.. destinations.Select(destination =>
-            destination.Named.Count > 0 ? founding.EnsureFormed(destination.Named) : destination.Group!.Id)];
-        IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(request.Access, request.Groups);
+            destination.NamedNodes.Count > 0 ? founding.EnsureFormed(destination.NamedNodes) : destination.Group!.Id)];
+        IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(request.Access, request.Groups);
         if (groups.Count != ids.Length || !groups.All(group => ids.Contains(group.Id)))
             throw new IOException("the groups of the cluster have changed meanwhile: try again");
 
@@ -147,7 +147,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
     private void Assign(SlotPlan plan)
     {
-        IReadOnlyList<string> words = plan.Words(
+        IReadOnlyList<string> words = plan.ToReplaceArguments(
             [.. _targets.Select(target => target.Group.With([]))], DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
         foreach (RestoreTarget target in _targets)
             target.Assign(words);

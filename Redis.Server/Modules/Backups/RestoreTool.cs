@@ -56,7 +56,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             else
                 restore.Run(store, name);
         }
-        catch (InvalidDataException exception) when (new BackupCatalog(store).Before(name) is { } before)
+        catch (InvalidDataException exception) when (new BackupCatalog(store).FindPrevious(name) is { } before)
         {
             throw new IOException($"{exception.Message}. The backup before it is {before}: see --name", exception);
         }

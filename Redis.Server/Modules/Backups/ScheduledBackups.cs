@@ -23,10 +23,10 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
 
     private ServerOptions Options => services.Options;
 
-    private TimeSpan Every => Options.Backups.Interval;
+    private TimeSpan Interval => Options.Backups.Interval;
 
-    private bool IsDue => Every > TimeSpan.Zero && services.Host.Admission.State == NodeState.Up
-        && services.Host.Time - services.Context.BackupTimes.LastAt >= Every.TotalMilliseconds;
+    private bool IsDue => Interval > TimeSpan.Zero && services.Host.Admission.State == NodeState.Up
+        && services.Host.Time - services.Context.BackupTimes.LastAt >= Interval.TotalMilliseconds;
 
     /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()
@@ -49,7 +49,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     {
         lock (_lock)
         {
-            if (_thread is null && Every > TimeSpan.Zero && !_stop.IsCancellationRequested)
+            if (_thread is null && Interval > TimeSpan.Zero && !_stop.IsCancellationRequested)
             {
                 _thread = new Thread(Run) { Name = "backups", IsBackground = true };
                 _thread.Start();
@@ -62,7 +62,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     {
         lock (_lock)
         {
-            bool isEnabled = Every > TimeSpan.Zero && !_stop.IsCancellationRequested;
+            bool isEnabled = Interval > TimeSpan.Zero && !_stop.IsCancellationRequested;
             _thread = isEnabled || _stop.IsCancellationRequested ? _thread : null;
             return isEnabled;
         }
@@ -76,14 +76,14 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         string lastFailure = "";
         while (ShouldContinue())
         {
-            TimeSpan delay = Min(MaxPollInterval, Every / 10);
+            TimeSpan delay = Min(MaxPollInterval, Interval / 10);
             if (IsDue)
             {
                 string failure = TryBackUp();
                 if (failure.Length > 0 && failure != lastFailure)
                     logger.LogWarning("The cluster could not be backed up: {Reason}", failure);
 
-                delay = failure.Length > 0 ? Min(MaxRetryDelay, Every / 4) : delay;
+                delay = failure.Length > 0 ? Min(MaxRetryDelay, Interval / 4) : delay;
                 lastFailure = failure;
             }
 
@@ -99,7 +99,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         try
         {
             NodeAccess access = Access();
-            IReadOnlyList<MappedGroup> groups = ClusterMap.Ask(access, [Options.AdvertisedAddress]);
+            IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(access, [Options.AdvertisedAddress]);
             using LeaderLink leader = new(access, groups[0].Addresses);
             if (!TryAcquireLease(leader))
                 return "";
@@ -132,7 +132,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     }
 
     private bool TryAcquireLease(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
-        services.Host.Group.NameOf(services.Host.Self.NodeId), ((long)Every.TotalMilliseconds).ToString()) switch
+        services.Host.Group.NameOf(services.Host.Self.NodeId), ((long)Interval.TotalMilliseconds).ToString()) switch
     {
         { IsError: true } refusal => throw new IOException(refusal.Text),
         var reply => reply.Text == "1",

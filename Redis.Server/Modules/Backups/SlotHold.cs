@@ -17,10 +17,10 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         ? [] : [.. groups.Select(group => new LeaderLink(access, group.Addresses))];
 
     // Each group's token from the first HOLD. A group returns the same token until its slots change or keys migrate.
-    private string[] _marks = [];
+    private string[] _tokens = [];
 
-    /// <summary>The reason why <see cref="TryBegin"/> or <see cref="HasHeld"/> last returned null or false.</summary>
-    public string Obstacle { get; private set; } = "";
+    /// <summary>The reason why <see cref="TryBegin"/> or <see cref="VerifyNothingMoved"/> last returned null or false.</summary>
+    public string FailureReason { get; private set; } = "";
 
     /// <summary>Starts the pause, and returns each group's slots. Null while keys are still migrating.</summary>
     /// <exception cref="IOException">A group has no leader, or refuses.</exception>
@@ -32,14 +32,14 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         if (HoldAll() is not { } held)
             return null;
 
-        _marks = [.. held.Select(one => one.Mark)];
+        _tokens = [.. held.Select(one => one.Mark)];
         try
         {
             return AssignSlots([.. held.Select(one => one.Group)]);
         }
         catch (FormatException exception)
         {
-            Obstacle = exception.Message; // a restored group still reports outdated slots
+            FailureReason = exception.Message; // a restored group still reports outdated slots
             return null;
         }
     }
@@ -59,10 +59,10 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
 
     /// <summary>Whether no key or slot has changed its group since <see cref="TryBegin"/>.</summary>
     /// <exception cref="IOException">A group has no leader, or refuses.</exception>
-    public bool HasHeld()
+    public bool VerifyNothingMoved()
     {
-        Obstacle = "slots have migrated while the snapshots were taken";
-        return HoldAll() is { } held && held.Select(one => one.Mark).SequenceEqual(_marks);
+        FailureReason = "slots have migrated while the snapshots were taken";
+        return HoldAll() is { } held && held.Select(one => one.Mark).SequenceEqual(_tokens);
     }
 
     public void Dispose() => Array.ForEach(_leaders, leader => leader.Dispose());
@@ -75,15 +75,15 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         {
             if (plan.SlotsOf(number).Except(inTransit).Any(slot => group.RangeOf(slot, SlotRole.Migrating).IsValid))
             {
-                Obstacle = $"slots of group {group.Id[..8]} are migrating to a group that does not reply, and may "
+                FailureReason = $"slots of group {group.Id[..8]} are migrating to a group that does not reply, and may "
                     + "have some of their keys: start it, or take them back with reshard --back";
                 return null;
             }
         }
 
-        return [.. all.Select((group, number) => new BackedUpGroup(group.Id, SlotText.Of(plan.SlotsOf(number)), 0)
+        return [.. all.Select((group, number) => new BackedUpGroup(group.Id, SlotText.Format(plan.SlotsOf(number)), 0)
         {
-            Arriving = SlotText.Of(plan.ArrivingAt(number)),
+            Arriving = SlotText.Format(plan.ArrivingAt(number)),
         })];
     }
 
@@ -102,7 +102,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         RespReply reply = leader.Call("RAFT.SHARDGROUP", "HOLD");
         if (reply.IsError && reply.Text == MigrationBusy)
         {
-            Obstacle = $"{leader.Address} is still busy migrating keys";
+            FailureReason = $"{leader.Address} is still busy migrating keys";
             return null;
         }
 
@@ -115,7 +115,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         if (isPaused || group.Ranges.All(range => range.Role != SlotRole.Migrating))
             return (mark.Text, group);
 
-        Obstacle = "slots are migrating: try again when reshard has finished";
+        FailureReason = "slots are migrating: try again when reshard has finished";
         return null;
     }
 }

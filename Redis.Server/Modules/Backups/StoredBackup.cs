@@ -15,7 +15,7 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
 
     public string Name => name;
 
-    public bool IsMarked => isMarked;
+    public bool HasUnfinishedMarker => isMarked;
 
     /// <summary>The group in its name, or null.</summary>
     public string? NamedGroup { get; } = BackupName.GroupOf(name);

@@ -91,7 +91,7 @@ internal static class DebugCommands
     }
 
     private static string? RefusalOf(ClientConnection client) =>
-        client.Has(client.Services.Options.Debug.Access)
+        client.IsAllowedBy(client.Services.Options.Debug.Access)
             ? null
             : "ERR not supported by RedisRaft: DEBUG needs enable-debug-command yes or local, in the configuration file";
 

@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Debugging;
 /// </summary>
 internal sealed class DebugPopulate
 {
-    private const int KeysAnEntry = 1000;
+    private const int KeysPerEntry = 1000;
 
     private readonly ClientConnection _client;
     private readonly string _prefix;
@@ -107,7 +107,7 @@ internal sealed class DebugPopulate
     {
         List<byte[]> frames = [];
         using RespWriter frame = new();
-        for (; frames.Count < KeysAnEntry && _next < _count; _next++)
+        for (; frames.Count < KeysPerEntry && _next < _count; _next++)
         {
             frame.Clear();
             frame.ArrayHeader(3);

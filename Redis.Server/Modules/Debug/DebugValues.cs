@@ -109,9 +109,9 @@ internal static class DebugValues
             $" ql_nodes:{list.NodeCount} ql_avg_node:{average:0.00} ql_listpack_max:{list.Fill} ql_compressed:0 ql_uncompressed_size:{bytes}");
     }
 
-    private static void Print(RespWriter reply, bool isRight, string text, string error)
+    private static void Print(RespWriter reply, bool hasExpectedEncoding, string text, string error)
     {
-        if (isRight)
+        if (hasExpectedEncoding)
             reply.SimpleString(Encoding.ASCII.GetBytes(text));
         else
             reply.Error(error);

@@ -62,11 +62,11 @@ internal static class RaftDebugCommands
                 WriteSpecification(client.Services.Commands.Find(args[2]), reply);
                 return true;
             case ("disable_apply", 3):
-                SetFailure(client, "raft.log-disable-apply",
+                SetFaultOption(client, "raft.log-disable-apply",
                     args.Is(2, "0"u8) ? "no" : args.Is(2, "1"u8) ? "yes" : Encoding.Latin1.GetString(args[2]), reply);
                 return true;
             case ("delay_apply", 3):
-                SetFailure(client, "raft.log-delay-apply", Encoding.Latin1.GetString(args[2]), reply);
+                SetFaultOption(client, "raft.log-delay-apply", Encoding.Latin1.GetString(args[2]), reply);
                 return true;
             case ("exec" or "compact" or "digest" or "nodecfg" or "sendsnapshot" or "used_node_ids" or "commandspec"
                 or "disable_apply" or "delay_apply", _):
@@ -181,7 +181,7 @@ internal static class RaftDebugCommands
     }
 
     /// <summary>DISABLE_APPLY and DELAY_APPLY, which later versions of RedisRaft turned into options.</summary>
-    private static void SetFailure(ClientConnection client, string option, string value, RespWriter reply)
+    private static void SetFaultOption(ClientConnection client, string option, string value, RespWriter reply)
     {
         if (client.Services.Options.Table.Set([(option, value)]) is { } refusal)
             reply.Error(refusal);

@@ -15,7 +15,7 @@ internal sealed class MonitoringService : IModuleService
     {
         _services = services;
         _history = new ActivityHistory(services.ReplyLatency);
-        NodeMetrics.Publish(services);
+        NodeMetrics.Register(services);
         _prometheus = new PrometheusText(services.Metrics.Meter);
         MemberReportCache reports = new(services, slowLog => NodeReport.Of(services, _history, slowLog));
         _endpoint = new MetricsEndpoint(_prometheus, new ClusterPage(reports), services.ProtectedMode,

@@ -14,7 +14,7 @@ internal static class NodeMetrics
     private static readonly double[] FsyncBuckets =
         [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 
-    public static void Publish(ClientServices services)
+    public static void Register(ClientServices services)
     {
         AddConsensus(services, services.Metrics);
         AddSnapshots(services, services.Metrics);

@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>Reads a replication connection, which mixes lines and raw bytes.</summary>
 internal sealed class ReplicationInput(Transport transport)
 {
-    private const int Room = 64 * 1024;
+    private const int ReadSize = 64 * 1024;
 
     private readonly TransportReader _input = transport.Reader;
 
@@ -23,7 +23,7 @@ internal sealed class ReplicationInput(Transport transport)
     public async ValueTask ReceiveAsync()
     {
         await _input.YieldIfBusyAsync().ConfigureAwait(false);
-        if (!await _input.ReadAsync(_input.Length + Room).ConfigureAwait(false))
+        if (!await _input.ReadAsync(_input.Length + ReadSize).ConfigureAwait(false))
             throw new IOException("it closed the connection");
 
         LastReceivedAt = Environment.TickCount64;

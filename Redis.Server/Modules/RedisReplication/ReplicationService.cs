@@ -49,7 +49,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         : null;
 
     public int CountAcknowledged(long offset, bool isOnDisk) =>
-        _replicas.All.Count(replica => replica.Description.Has(offset, isOnDisk));
+        _replicas.All.Count(replica => replica.Description.HasAcknowledgedOffset(offset, isOnDisk));
 
     public void RequestAcknowledgements()
     {

@@ -27,12 +27,12 @@ internal static class SentinelCommands
             Row("ckquorum", 3, ForMaster(CheckQuorum)),
             Row("myid", 2, (client, _, reply) =>
                 reply.BulkString(client.Services.Sentinel.Group.NameOf(client.Services.Host.Self.NodeId))),
-            HelpRow.Of("SENTINEL"),
+            HelpSubcommand.Create("SENTINEL"),
         ]),
     ];
 
     private static LocalCommand Row(string name, int arity, LocalReplyHandler run) =>
-        new(name, arity, Flags, AclCategories.None, run) { IsTransparent = true };
+        new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true };
 
     private static LocalReplyHandler ForMaster(MasterHandler answer) => (client, args, reply) =>
     {

@@ -4,7 +4,7 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>sentinel-port, on which the node behaves as a Redis Sentinel and serves no data.</summary>
-internal sealed class SentinelPort(int number, CommandTable commands, SentinelView view) : IModulePort
+internal sealed class SentinelPort(int port, CommandTable commands, SentinelView view) : IModulePort
 {
     // The commands of a Redis Sentinel.
     private static readonly string[] CommandNames =
@@ -13,7 +13,7 @@ internal sealed class SentinelPort(int number, CommandTable commands, SentinelVi
         "role", "sentinel", "subscribe", "unsubscribe",
     ];
 
-    public int Number => number;
+    public int Number => port;
 
     public string Mode => "sentinel";
 

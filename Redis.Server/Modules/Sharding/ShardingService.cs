@@ -54,11 +54,11 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         Metadata.Tick();
     }
 
-    public Task OnFoundedAsync() =>
+    public Task OnBootstrappedAsync() =>
         ShardFounding.RunAsync(_services.Host.Self, Proposals, State, _services.Options.Sharding);
 
     public IConnectionRoute? RouteOf(ClientConnection client) =>
-        _proxy.IsOn && _services.Host.Admission.State == NodeState.Up
+        _proxy.IsEnabled && _services.Host.Admission.State == NodeState.Up
             ? client.Requests.Routing.Route ??= new ClientRoute(_services.Commands, State, _proxy, client) : null;
 
     public Task WaitForCapacityAsync() => _proxy.WaitForCapacityAsync();

@@ -141,7 +141,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         SnapshotFields? fields;
         try
         {
-            RdbReader reader = new(file, new DataOptions()) { Loader = static () => new NoKeys(), KeepsKeys = false };
+            RdbReader reader = new(file, new DataOptions()) { Loader = static () => new DiscardingKeyLoader(), KeepsKeys = false };
             reader.Load(new Databases());
             fields = SnapshotFields.Read(reader.Extras);
         }
@@ -155,7 +155,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
                 $"a node of cluster '{_identity?.ClusterId}'");
     }
 
-    private sealed class NoKeys : IKeyLoader
+    private sealed class DiscardingKeyLoader : IKeyLoader
     {
         public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
         {

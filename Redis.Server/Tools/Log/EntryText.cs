@@ -29,7 +29,7 @@ internal sealed class EntryText(string command, byte[] text)
         string? line;
         try
         {
-            line = DescribeRequest(new Envelope(ProposalIdPayload.Names.Unwrap(payload)));
+            line = DescribeRequest(new Envelope(ProposalIdPayload.Header.Unwrap(payload)));
         }
         catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
             or IndexOutOfRangeException)
@@ -114,8 +114,8 @@ internal sealed class EntryText(string command, byte[] text)
             }
 
             CommandArgs args = _parser.Args(frames[..length]);
-            if (args.Count > OnceCommand.HeadWords && args.Is(0, "raft.once"u8))
-                args = args.From(OnceCommand.HeadWords);
+            if (args.Count > OnceCommand.PrefixArgumentCount && args.Is(0, "raft.once"u8))
+                args = args.From(OnceCommand.PrefixArgumentCount);
 
             if (args.Count > 0 && IsMatch(args) && ++found <= MaxCommands)
                 lines.Add(LineOf(args));

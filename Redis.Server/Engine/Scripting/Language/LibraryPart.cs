@@ -34,7 +34,7 @@ internal sealed class LibraryPart
     /// </summary>
     /// <param name="source">The source of a loaded library, without the shebang line, decoded as Latin-1.</param>
     /// <param name="function">The name of the function to keep.</param>
-    public static string? Of(string source, string function)
+    public static string? Extract(string source, string function)
     {
         LibraryPart part = new(source);
         part.SplitStatements();

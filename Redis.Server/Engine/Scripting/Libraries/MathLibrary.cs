@@ -6,14 +6,14 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Random numbers come from the log entry's
 /// deterministic generator.
 /// </summary>
-internal sealed class MathLibrary(Func<DeterministicRandom> entry)
+internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
 {
-    private readonly DeterministicRandom _own = new();
+    private readonly DeterministicRandom _seededRandom = new();
     private DeterministicRandom? _random;
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
-        [("frexp", SplitExponent), ("cosh", Applied("cosh", Math.Cosh)), ("sinh", Applied("sinh", Math.Sinh)),
-            ("tanh", Applied("tanh", Math.Tanh)), ("random", Random), ("randomseed", Seed), ("number", ToNumber),
+        [("frexp", SplitExponent), ("cosh", CheckedUnary("cosh", Math.Cosh)), ("sinh", CheckedUnary("sinh", Math.Sinh)),
+            ("tanh", CheckedUnary("tanh", Math.Tanh)), ("random", Random), ("randomseed", Seed), ("number", ToNumber),
             ("bits", LowBits)];
 
     /// <summary>
@@ -121,7 +121,7 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
         return 1;
     }
 
-    private static LuaFunction Applied(string name, Func<double, double> function) => lua =>
+    private static LuaFunction CheckedUnary(string name, Func<double, double> function) => lua =>
     {
         lua.Push(function(LuaArguments.Number(lua, 1, name)));
         return 1;
@@ -149,15 +149,15 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entry)
 
     private int Seed(LuaThread lua)
     {
-        _own.Seed(0, LuaNumbers.Truncate(lua.Number(1)));
-        _random = _own;
+        _seededRandom.Seed(0, LuaNumbers.Truncate(lua.Number(1)));
+        _random = _seededRandom;
         return 0;
     }
 
     /// <summary>Implements math.random([m [, n]]).</summary>
     private int Random(LuaThread lua)
     {
-        double drawn = (_random ?? entry()).NextDouble();
+        double drawn = (_random ?? entryRandom()).NextDouble();
         switch (lua.Top)
         {
             case 0:

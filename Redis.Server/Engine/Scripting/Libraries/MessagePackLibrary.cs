@@ -58,7 +58,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private void Byte(int value) => _output.Write([(byte)value]);
 
-    private void Head(int kind, long value, int bytes)
+    private void WriteHeader(int kind, long value, int bytes)
     {
         Span<byte> head = stackalloc byte[9];
         head[0] = (byte)kind;
@@ -72,11 +72,11 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (text.Length < 32)
             Byte(0xA0 | text.Length);
         else if (text.Length <= 0xFF)
-            Head(0xD9, text.Length, 1);
+            WriteHeader(0xD9, text.Length, 1);
         else if (text.Length <= 0xFFFF)
-            Head(0xDA, text.Length, 2);
+            WriteHeader(0xDA, text.Length, 2);
         else
-            Head(0xDB, text.Length, 4);
+            WriteHeader(0xDB, text.Length, 4);
         _output.Write(text);
     }
 
@@ -90,9 +90,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
         float single = (float)value;
         if (single == value)
-            Head(0xCA, BitConverter.SingleToInt32Bits(single), 4);
+            WriteHeader(0xCA, BitConverter.SingleToInt32Bits(single), 4);
         else
-            Head(0xCB, BitConverter.DoubleToInt64Bits(math.Canonical(value)), 8);
+            WriteHeader(0xCB, BitConverter.DoubleToInt64Bits(math.Canonical(value)), 8);
     }
 
     private void AppendInteger(long value)
@@ -103,31 +103,31 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
                 Byte((int)value);
                 break;
             case >= 0 and <= 0xFF:
-                Head(0xCC, value, 1);
+                WriteHeader(0xCC, value, 1);
                 break;
             case >= 0 and <= 0xFFFF:
-                Head(0xCD, value, 2);
+                WriteHeader(0xCD, value, 2);
                 break;
             case >= 0 and <= 0xFFFFFFFF:
-                Head(0xCE, value, 4);
+                WriteHeader(0xCE, value, 4);
                 break;
             case >= 0:
-                Head(0xCF, value, 8);
+                WriteHeader(0xCF, value, 8);
                 break;
             case >= -32:
                 Byte((int)value);
                 break;
             case >= sbyte.MinValue:
-                Head(0xD0, value, 1);
+                WriteHeader(0xD0, value, 1);
                 break;
             case >= short.MinValue:
-                Head(0xD1, value, 2);
+                WriteHeader(0xD1, value, 2);
                 break;
             case >= int.MinValue:
-                Head(0xD2, value, 4);
+                WriteHeader(0xD2, value, 4);
                 break;
             default:
-                Head(0xD3, value, 8);
+                WriteHeader(0xD3, value, 8);
                 break;
         }
     }
@@ -160,7 +160,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (count <= 15)
             Byte(0x90 | count);
         else
-            Head(count <= 0xFFFF ? 0xDC : 0xDD, count, count <= 0xFFFF ? 2 : 4);
+            WriteHeader(count <= 0xFFFF ? 0xDC : 0xDD, count, count <= 0xFFFF ? 2 : 4);
         for (int i = 1; i <= count; i++)
         {
             lua.GetRaw(-1, i);
@@ -174,7 +174,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (count <= 15)
             Byte(0x80 | count);
         else
-            Head(count <= 0xFFFF ? 0xDE : 0xDF, count, count <= 0xFFFF ? 2 : 4);
+            WriteHeader(count <= 0xFFFF ? 0xDE : 0xDF, count, count <= 0xFFFF ? 2 : 4);
         lua.PushNil();
         while (lua.Next(-2))
         {

@@ -110,15 +110,15 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         }
         catch (Exception exception)
         {
-            throw NodeFaultException.Of(exception); // observers are node-local, so this is not a script error
+            throw NodeFaultException.From(exception); // observers are node-local, so this is not a script error
         }
     }
 
-    private void RunNodeLocal(NodeLocalHandler answer, CommandArgs args)
+    private void RunNodeLocal(NodeLocalHandler handler, CommandArgs args)
     {
         using RespWriter own = new() { Version = Version };
-        answer(args, own);
-        ReplyAgreed(own);
+        handler(args, own);
+        WriteLeaderReply(own);
     }
 
     private void RunWithAgreedReply(Command command, CommandArgs args)
@@ -126,11 +126,11 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         using RespWriter own = new() { Version = Version };
         context.Reply = own;
         context.Run(command, args);
-        ReplyAgreed(own);
+        WriteLeaderReply(own);
     }
 
     /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
-    private void ReplyAgreed(RespWriter own)
+    private void WriteLeaderReply(RespWriter own)
     {
         if (context.Scripts.Monitor.GetAgreedReply(own.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
@@ -172,7 +172,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return "ERR Write commands are not allowed from read-only scripts.";
         if (context.Forbids(command))
             return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
-        if (Run.RefusesOom && command.DeniesOom(context.Version) && !Run.HasWritten)
+        if (Run.IsOverMaxMemory && command.DeniesOom(context.Version) && !Run.HasWritten)
             return "OOM command not allowed when used memory > 'maxmemory'.";
         if (command.MayWrite)
             context.Once.OnScriptWrite();

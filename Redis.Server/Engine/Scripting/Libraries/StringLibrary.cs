@@ -53,7 +53,7 @@ internal sealed class StringLibrary(LuaMachine machine)
                     results = 2;
                 }
 
-                return results + PushCaptures(lua, match, text, start, end, isWholeCounted: !isFind);
+                return results + PushCaptures(lua, match, text, start, end, defaultsToWholeMatch: !isFind);
             }
 
             if (isAnchored || match.IsAborted)
@@ -81,7 +81,7 @@ internal sealed class StringLibrary(LuaMachine machine)
                 lua.Push((double)(start + 1));
                 lua.Push((double)end);
                 lua.Push(text[start..end]);
-                return 3 + PushCaptures(lua, match, text, start, end, isWholeCounted: true);
+                return 3 + PushCaptures(lua, match, text, start, end, defaultsToWholeMatch: true);
             }
 
             if (isAnchored || match.IsAborted)
@@ -195,9 +195,9 @@ internal sealed class StringLibrary(LuaMachine machine)
     }
 
     private static int PushCaptures(LuaThread lua, PatternMatch match, ReadOnlySpan<byte> text, int start, int end,
-        bool isWholeCounted)
+        bool defaultsToWholeMatch)
     {
-        int count = match.Count == 0 && isWholeCounted ? 1 : match.Count;
+        int count = match.Count == 0 && defaultsToWholeMatch ? 1 : match.Count;
         lua.TryReserve(count + 4);
         for (int i = 0; i < count; i++)
         {

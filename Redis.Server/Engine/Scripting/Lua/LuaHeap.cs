@@ -126,19 +126,19 @@ internal sealed unsafe class LuaHeap : IDisposable
         state->Used += (long)newSize - (long)oldSize;
         if (newSize > 0)
             return Grow(block, newSize);
-        if (Of(state)._objects?.TryRelease(block) != true)
+        if (FromState(state)._objects?.TryRelease(block) != true)
             NativeMemory.Free((void*)block);
         return 0;
     }
 
-    private static LuaHeap Of(State* state) => Unsafe.As<LuaHeap>(GCHandle.FromIntPtr(state->Owner).Target!);
+    private static LuaHeap FromState(State* state) => Unsafe.As<LuaHeap>(GCHandle.FromIntPtr(state->Owner).Target!);
 
     private static nint New(State* state, nuint kind, nuint size)
     {
         if (size == 0 || !TryCharge(state, kind, size))
             return 0;
-        bool isObject = kind is Table or Function or Thread && Of(state)._objects is { IsActive: true };
-        nint address = isObject ? Of(state)._objects!.Allocate((long)size) : Grow(0, size);
+        bool isObject = kind is Table or Function or Thread && FromState(state)._objects is { IsActive: true };
+        nint address = isObject ? FromState(state)._objects!.Allocate((long)size) : Grow(0, size);
         if (address != 0)
             state->Used += (long)size;
         return address;
@@ -169,7 +169,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         state->Attempt = Attempt.First;
         if (attempt == Attempt.Refused)
             return false;
-        LuaHeap heap = Of(state);
+        LuaHeap heap = FromState(state);
         if (!heap.IsPauseDue())
             return true;
         state->Wanted = (long)size;

@@ -292,12 +292,12 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     private static nint* ExtraSpace(nint state) => (nint*)(state - sizeof(nint));
 
-    private static LuaMachine Of(nint state) => (LuaMachine)GCHandle.FromIntPtr(*ExtraSpace(state)).Target!;
+    private static LuaMachine FromState(nint state) => (LuaMachine)GCHandle.FromIntPtr(*ExtraSpace(state)).Target!;
 
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
     private static int Dispatch(nint state)
     {
-        LuaMachine machine = Of(state);
+        LuaMachine machine = FromState(state);
         LuaThread lua = new(state);
         bool wasGuarded = machine._heap.CanRefuse;
         machine._heap.CanRefuse = false;
@@ -313,13 +313,13 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             results = machine.Raise(lua, exception.Message);
         }
-        catch (Exception exception) when (DeterministicFault.Is(exception))
+        catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
             results = machine.Raise(lua, $"internal error: {exception.GetType().Name}: {exception.Message}");
         }
         catch (Exception exception)
         {
-            machine._failure = NodeFaultException.Of(exception); // Run throws it once no Lua frames remain
+            machine._failure = NodeFaultException.From(exception); // Run throws it once no Lua frames remain
             results = machine.RaiseFailure(lua);
         }
 
@@ -366,7 +366,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             // An exception must not unwind through Lua frames. The callbacks do node-local work, so a failure is a node
             // fault and not a script error.
-            _failure = NodeFaultException.Of(exception);
+            _failure = NodeFaultException.From(exception);
             _isStopping = true;
         }
 
@@ -379,7 +379,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
     private static void OnCount(nint state, nint activation)
     {
-        LuaMachine machine = Of(state);
+        LuaMachine machine = FromState(state);
         machine._current = state;
         machine._instructionsLeft -= HookInterval;
         if (machine._instructionsLeft > 0 && !machine._isStopping && machine.InvokeCallback(machine._shouldContinue))

@@ -7,7 +7,7 @@ internal static class BitFieldCommands
     [
         new("bitfield", -2, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Bitmap, BitField,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags))
-        { Traits = CommandTraits.ChangesPart, KeyFlagsOf = KeyFlagsOfBitField },
+        { Traits = CommandTraits.ModifiesStringInPlace, KeyFlagsOf = KeyFlagsOfBitField },
         new("bitfield_ro", -2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Bitmap, BitFieldReadOnly,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
     ];

@@ -38,21 +38,21 @@ internal ref struct BitFieldOperationReader(CommandContext context, CommandArgs 
             int following = _args.Count - _next - 1;
             if (Ascii.EqualsIgnoreCase(word, "overflow"u8) && following >= 1)
             {
-                if (!TryOverflow(_args[_next + 1]))
+                if (!TryParseOverflow(_args[_next + 1]))
                     return false;
                 _next += 2;
             }
             else if (Ascii.EqualsIgnoreCase(word, "get"u8) && following >= 2)
             {
-                return TryStep(BitFieldAction.Get, out step);
+                return TryParseOperation(BitFieldAction.Get, out step);
             }
             else if (Ascii.EqualsIgnoreCase(word, "set"u8) && following >= 3)
             {
-                return TryStep(BitFieldAction.Set, out step);
+                return TryParseOperation(BitFieldAction.Set, out step);
             }
             else if (Ascii.EqualsIgnoreCase(word, "incrby"u8) && following >= 3)
             {
-                return TryStep(BitFieldAction.IncrementBy, out step);
+                return TryParseOperation(BitFieldAction.IncrementBy, out step);
             }
             else
             {
@@ -63,13 +63,13 @@ internal ref struct BitFieldOperationReader(CommandContext context, CommandArgs 
         return false;
     }
 
-    private bool TryStep(BitFieldAction action, out BitFieldOperation step)
+    private bool TryParseOperation(BitFieldAction action, out BitFieldOperation step)
     {
         step = default;
-        if (!TryField(_args[_next + 1], out BitField field))
+        if (!TryParseField(_args[_next + 1], out BitField field))
             return Fail("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."u8);
         long operand = 0;
-        if (!BitmapCommands.TryOffset(_context, _args[_next + 2], out long bit, field.Width)
+        if (!BitmapCommands.TryParseOffset(_context, _args[_next + 2], out long bit, field.Width)
             || (action != BitFieldAction.Get && !_context.TryInteger(_args[_next + 3], out operand)))
         {
             HasFailed = true;
@@ -81,7 +81,7 @@ internal ref struct BitFieldOperationReader(CommandContext context, CommandArgs 
         return true;
     }
 
-    private static bool TryField(ReadOnlySpan<byte> type, out BitField field)
+    private static bool TryParseField(ReadOnlySpan<byte> type, out BitField field)
     {
         field = default;
         if (type.IsEmpty || type[0] is not ((byte)'i' or (byte)'u')
@@ -95,7 +95,7 @@ internal ref struct BitFieldOperationReader(CommandContext context, CommandArgs 
         return field.Width >= 1 && field.Width <= (isSigned ? 64 : 63);
     }
 
-    private bool TryOverflow(ReadOnlySpan<byte> name)
+    private bool TryParseOverflow(ReadOnlySpan<byte> name)
     {
         if (Ascii.EqualsIgnoreCase(name, "wrap"u8))
             _overflow = BitFieldOverflow.Wrap;

@@ -14,7 +14,7 @@ internal static class BitmapCommands
     [
         new("setbit", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Bitmap, SetBit,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
-        { Traits = CommandTraits.Quick | CommandTraits.ChangesPart },
+        { Traits = CommandTraits.Quick | CommandTraits.ModifiesStringInPlace },
         new("getbit", 3, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Bitmap, GetBit, Keys.At(1, Reads)),
         new("bitcount", -2, CommandFlags.ReadOnly, AclCategories.Bitmap, BitCount, Keys.At(1, Reads)),
         new("bitpos", -3, CommandFlags.ReadOnly, AclCategories.Bitmap, BitPos, Keys.At(1, Reads)),
@@ -24,7 +24,7 @@ internal static class BitmapCommands
 
     public static void SetBit(CommandContext context, CommandArgs args)
     {
-        if (!TryOffset(context, args[2], out long bit)
+        if (!TryParseOffset(context, args[2], out long bit)
             || !context.TryInteger(args[3], 0, 1, out long wanted, "ERR bit is not an integer or out of range"u8)
             || !context.TryWriteString(args[1], out RedisValue value, out int entry))
         {
@@ -45,7 +45,7 @@ internal static class BitmapCommands
 
     public static void GetBit(CommandContext context, CommandArgs args)
     {
-        if (!TryOffset(context, args[2], out long bit) || !context.TryReadString(args[1], out RedisValue value))
+        if (!TryParseOffset(context, args[2], out long bit) || !context.TryReadString(args[1], out RedisValue value))
             return;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         context.Reply.Integer(!value.IsNone && Bitmap.Get(value.AsSpan(scratch), bit));
@@ -70,7 +70,7 @@ internal static class BitmapCommands
 
         if (args.Count > 2 && !(context.TryInteger(args[2], out start) && context.TryInteger(args[3], out end)
             && (args.Count == 4 || (context.Reply.UsesRedis70Format && IsBackwards(start, end))
-                || TryUnit(context, args[4], out isBits))))
+                || TryParseUnit(context, args[4], out isBits))))
         {
             return;
         }
@@ -101,7 +101,7 @@ internal static class BitmapCommands
             return;
         }
 
-        if (!TryRange(context, args, out long start, out long end)
+        if (!TryParseRange(context, args, out long start, out long end)
             || !context.TryReadString(args[1], out RedisValue value)
             || TryReplyIfAbsent(context, value, resultIfAbsent))
         {
@@ -170,7 +170,7 @@ internal static class BitmapCommands
     /// Parses a bit offset. With a <paramref name="width"/> it also accepts "#n", the n-th field of that width. Returns
     /// false after replying with an error.
     /// </summary>
-    public static bool TryOffset(CommandContext context, ReadOnlySpan<byte> argument, out long bit, int width = 0)
+    public static bool TryParseOffset(CommandContext context, ReadOnlySpan<byte> argument, out long bit, int width = 0)
     {
         bool isFieldIndex = width > 0 && argument.Length > 0 && argument[0] == '#';
         if (Numbers.TryParseInteger(isFieldIndex ? argument[1..] : argument, out bit))
@@ -217,7 +217,7 @@ internal static class BitmapCommands
         return value.IsNone;
     }
 
-    private static bool TryRange(CommandContext context, CommandArgs args, out long start, out long end)
+    private static bool TryParseRange(CommandContext context, CommandArgs args, out long start, out long end)
     {
         start = 0;
         end = -1;
@@ -229,11 +229,11 @@ internal static class BitmapCommands
 
         return args.Count < 4
             || (context.TryInteger(args[3], out start)
-                && (args.Count < 6 || TryUnit(context, args[5], out _))
+                && (args.Count < 6 || TryParseUnit(context, args[5], out _))
                 && (args.Count < 5 || context.TryInteger(args[4], out end)));
     }
 
-    private static bool TryUnit(CommandContext context, ReadOnlySpan<byte> argument, out bool isBits)
+    private static bool TryParseUnit(CommandContext context, ReadOnlySpan<byte> argument, out bool isBits)
     {
         isBits = Ascii.EqualsIgnoreCase(argument, "bit"u8);
         if (isBits || Ascii.EqualsIgnoreCase(argument, "byte"u8))

@@ -98,7 +98,7 @@ internal struct ListPack
         int end = bytes.Length - 1;
         while (position < end)
         {
-            if (end - position < 5 && !FitsShort(bytes[position..end]))
+            if (end - position < 5 && !HasCompleteEncoding(bytes[position..end]))
                 return false;
             int size = ListPackCodec.SizeAt(bytes[position..]);
             if (size <= 0 || size > end - position)
@@ -372,7 +372,7 @@ internal struct ListPack
     private static int CapacityFor(int size) => (int)Math.Min(((long)size + size / 8 + 7) & ~7L, Array.MaxLength);
 
     // For an entry within the last 4 bytes: whether the bytes that state its size lie inside the listpack.
-    private static bool FitsShort(ReadOnlySpan<byte> rest)
+    private static bool HasCompleteEncoding(ReadOnlySpan<byte> rest)
     {
         byte encoding = rest[0];
         return encoding < 0xC0 || (encoding < 0xF0 ? rest.Length >= 2 : encoding != 0xF0);

@@ -9,7 +9,7 @@ internal static class GeoArguments
     /// <summary>
     /// Parses the longitude and latitude at <paramref name="position"/>. Returns false after replying with an error.
     /// </summary>
-    public static bool TryPoint(CommandContext context, CommandArgs args, int position, out GeoPoint point)
+    public static bool TryParsePoint(CommandContext context, CommandArgs args, int position, out GeoPoint point)
     {
         point = default;
         if (!context.TryDouble(args[position], out double longitude)
@@ -21,7 +21,7 @@ internal static class GeoArguments
         point = new GeoPoint(longitude, latitude);
         if (point.IsValid)
             return true;
-        context.Reply.Error($"ERR invalid longitude,latitude pair {Fixed(longitude)},{Fixed(latitude)}");
+        context.Reply.Error($"ERR invalid longitude,latitude pair {FormatSixDecimals(longitude)},{FormatSixDecimals(latitude)}");
         return false;
     }
 
@@ -29,11 +29,11 @@ internal static class GeoArguments
     /// Parses the radius and unit at <paramref name="position"/>. The radius stays in that unit, whose length is
     /// returned in metres. Returns false after replying with an error.
     /// </summary>
-    public static bool TryRadius(CommandContext context, CommandArgs args, int position, out double radius,
+    public static bool TryParseRadius(CommandContext context, CommandArgs args, int position, out double radius,
         out double unit)
     {
         unit = 0;
-        if (!TryDistance(context, args[position], "ERR need numeric radius"u8, out radius))
+        if (!TryParseDistance(context, args[position], "ERR need numeric radius"u8, out radius))
             return false;
         if (radius < 0)
         {
@@ -41,18 +41,18 @@ internal static class GeoArguments
             return false;
         }
 
-        return TryUnit(context, args[position + 1], out unit);
+        return TryParseUnit(context, args[position + 1], out unit);
     }
 
     /// <summary>
     /// Parses the width, height and unit at <paramref name="position"/>. Returns false after replying with an error.
     /// </summary>
-    public static bool TryBox(CommandContext context, CommandArgs args, int position, out double width,
+    public static bool TryParseBox(CommandContext context, CommandArgs args, int position, out double width,
         out double height, out double unit)
     {
         height = unit = 0;
-        if (!TryDistance(context, args[position], "ERR need numeric width"u8, out width)
-            || !TryDistance(context, args[position + 1], "ERR need numeric height"u8, out height))
+        if (!TryParseDistance(context, args[position], "ERR need numeric width"u8, out width)
+            || !TryParseDistance(context, args[position + 1], "ERR need numeric height"u8, out height))
         {
             return false;
         }
@@ -63,11 +63,11 @@ internal static class GeoArguments
             return false;
         }
 
-        return TryUnit(context, args[position + 2], out unit);
+        return TryParseUnit(context, args[position + 2], out unit);
     }
 
     /// <summary>Parses a unit name into its length in metres. Returns false after replying with an error.</summary>
-    public static bool TryUnit(CommandContext context, ReadOnlySpan<byte> name, out double metres)
+    public static bool TryParseUnit(CommandContext context, ReadOnlySpan<byte> name, out double metres)
     {
         metres = Ascii.EqualsIgnoreCase(name, "m"u8) ? 1
             : Ascii.EqualsIgnoreCase(name, "km"u8) ? 1000
@@ -113,7 +113,7 @@ internal static class GeoArguments
         reply.DoubleText(trimmed.SequenceEqual("-0"u8) ? "0"u8 : trimmed);
     }
 
-    private static bool TryDistance(CommandContext context, ReadOnlySpan<byte> argument, ReadOnlySpan<byte> error,
+    private static bool TryParseDistance(CommandContext context, ReadOnlySpan<byte> argument, ReadOnlySpan<byte> error,
         out double value)
     {
         if (Numbers.TryParseDouble(argument, out value))
@@ -122,6 +122,6 @@ internal static class GeoArguments
         return false;
     }
 
-    private static string Fixed(double value)
+    private static string FormatSixDecimals(double value)
         => double.IsInfinity(value) ? (value > 0 ? "inf" : "-inf") : value.ToString("F6", CultureInfo.InvariantCulture);
 }

@@ -29,7 +29,7 @@ internal static class GeoCommands
 
         for (int i = first; i < args.Count; i += 3)
         {
-            if (!GeoArguments.TryPoint(context, args, i, out _))
+            if (!GeoArguments.TryParsePoint(context, args, i, out _))
                 return;
         }
 
@@ -66,7 +66,7 @@ internal static class GeoCommands
             return;
         }
 
-        if ((args.Count == 5 && !GeoArguments.TryUnit(context, args[4], out unit))
+        if ((args.Count == 5 && !GeoArguments.TryParseUnit(context, args[4], out unit))
             || !context.TryRead(args[1], out SortedSetValue? set))
         {
             return;
@@ -119,7 +119,7 @@ internal static class GeoCommands
         int updated = 0;
         for (int i = first; i < args.Count; i += 3)
         {
-            GeoArguments.TryPoint(context, args, i, out GeoPoint point);
+            GeoArguments.TryParsePoint(context, args, i, out GeoPoint point);
             double score = GeoHash.Encode(point).FirstScore;
             bool exists = set.TryGetScore(args[i + 2], out double old);
             if (exists ? options.OnlyNew || old == score : options.OnlyExisting)

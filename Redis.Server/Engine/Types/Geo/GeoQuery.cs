@@ -92,7 +92,7 @@ internal ref struct GeoQuery
                 return true;
             case GeoQueryKind.Radius or GeoQueryKind.RadiusReadOnly:
                 next = 6;
-                return GeoArguments.TryPoint(_context, _args, 2, out _centre) && TryReadRadius(4);
+                return GeoArguments.TryParsePoint(_context, _args, 2, out _centre) && TryReadRadius(4);
             default:
                 next = 5;
                 // If the key is absent, the member and radius are not validated.
@@ -169,7 +169,7 @@ internal ref struct GeoQuery
         if (IsSearch && !_isFromMember && following >= 2 && Ascii.EqualsIgnoreCase(word, "fromlonlat"u8))
         {
             _isFromPoint = true;
-            return GeoArguments.TryPoint(_context, _args, at + 1, out _centre) ? 3 : 0;
+            return GeoArguments.TryParsePoint(_context, _args, at + 1, out _centre) ? 3 : 0;
         }
 
         if (IsSearch && !_isBox && following >= 2 && Ascii.EqualsIgnoreCase(word, "byradius"u8))
@@ -204,14 +204,14 @@ internal ref struct GeoQuery
 
     private bool TryReadRadius(int at)
     {
-        bool isRead = GeoArguments.TryRadius(_context, _args, at, out _width, out double unit);
+        bool isRead = GeoArguments.TryParseRadius(_context, _args, at, out _width, out double unit);
         Unit = unit;
         return isRead;
     }
 
     private bool TryReadBox(int at)
     {
-        bool isRead = GeoArguments.TryBox(_context, _args, at, out _width, out _height, out double unit);
+        bool isRead = GeoArguments.TryParseBox(_context, _args, at, out _width, out _height, out double unit);
         Unit = unit;
         return isRead;
     }
@@ -235,7 +235,7 @@ internal ref struct GeoQuery
         GeoPoint[] vertices = new GeoPoint[count];
         for (int i = 0; i < vertices.Length; i++)
         {
-            if (!GeoArguments.TryPoint(_context, _args, at + 1 + (2 * i), out vertices[i]))
+            if (!GeoArguments.TryParsePoint(_context, _args, at + 1 + (2 * i), out vertices[i]))
                 return 0;
         }
 

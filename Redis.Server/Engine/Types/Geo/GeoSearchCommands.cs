@@ -16,11 +16,11 @@ internal static class GeoSearchCommands
             Keys.At(1, Stores), Keys.At(2, Reads)),
         new("georadius", -6, MayStore, AclCategories.Geo, GeoRadius,
             Keys.At(1, Reads), Keys.AfterKeyword("STORE", 6, Stores), Keys.AfterKeyword("STOREDIST", 6, Stores))
-        { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 6, keys) },
+        { KeyParser = static (args, keys) => ParseKeys(args, firstOption: 6, keys) },
         new("georadius_ro", -6, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusReadOnly, Keys.At(1, Reads)),
         new("georadiusbymember", -5, MayStore, AclCategories.Geo, GeoRadiusByMember,
             Keys.At(1, Reads), Keys.AfterKeyword("STORE", 5, Stores), Keys.AfterKeyword("STOREDIST", 5, Stores))
-        { ParsesKeys = static (args, keys) => ParseKeys(args, firstOption: 5, keys) },
+        { KeyParser = static (args, keys) => ParseKeys(args, firstOption: 5, keys) },
         new("georadiusbymember_ro", -5, CommandFlags.ReadOnly, AclCategories.Geo, GeoRadiusByMemberReadOnly,
             Keys.At(1, Reads)),
     ];
@@ -130,15 +130,15 @@ internal static class GeoSearchCommands
     {
         Span<GeoMatch> unsorted = CollectionsMarshal.AsSpan(matches);
         for (int i = 0; i < unsorted.Length; i++)
-            unsorted[i] = unsorted[i] with { Found = i };
-        if (wanted < matches.Count && groupVersion >= GroupVersion.StoredTies)
+            unsorted[i] = unsorted[i] with { DiscoveryOrder = i };
+        if (wanted < matches.Count && groupVersion >= GroupVersion.RedisTieOrder)
             new PartialSort<GeoMatch>(unsorted, Compare, Settle).Run(0, wanted - 1);
         else
             matches.Sort(Settle);
 
         int Compare(GeoMatch a, GeoMatch b) => order * a.Distance.CompareTo(b.Distance);
 
-        int Settle(GeoMatch a, GeoMatch b) => Compare(a, b) is not 0 and int difference ? difference : a.Found - b.Found;
+        int Settle(GeoMatch a, GeoMatch b) => Compare(a, b) is not 0 and int difference ? difference : a.DiscoveryOrder - b.DiscoveryOrder;
     }
 
     private static void Reply(CommandContext context, GeoQuery query, ReadOnlySpan<GeoMatch> matches)
@@ -189,5 +189,5 @@ internal static class GeoSearchCommands
     }
 
     private readonly record struct GeoMatch(byte[] Member, double Score, GeoPoint Point, double Distance,
-        int Found = 0);
+        int DiscoveryOrder = 0);
 }

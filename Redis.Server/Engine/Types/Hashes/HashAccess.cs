@@ -18,7 +18,7 @@ internal static class HashAccess
     {
         if (!context.TryRead(key, out hash))
             return false;
-        if (hash?.Expiry != null && hash.CountAt(context.Horizon) == 0)
+        if (hash?.Expiry != null && hash.CountAt(context.ExpiryCutoff) == 0)
             hash = null;
         return true;
     }
@@ -31,14 +31,14 @@ internal static class HashAccess
             return false;
         // Older nodes remove all expired fields at once. Replicas must agree, so do the same until all are upgraded.
         int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
-        if (hash?.Expiry == null || hash.RemoveExpired(context.Horizon, budget, context.Keyspace, key) == 0)
+        if (hash?.Expiry == null || hash.RemoveExpired(context.ExpiryCutoff, budget, context.Keyspace, key) == 0)
             return true;
 
         // Handlers assume that none of the command's fields is expired but still stored. Every argument is tried as a
         // field name: if a value happens to match an expired field, removing that field is harmless.
-        for (int index = 2; index < args.Count && hash.EarliestExpiry < context.Horizon; index++)
+        for (int index = 2; index < args.Count && hash.EarliestExpiry < context.ExpiryCutoff; index++)
         {
-            if (hash.IsExpired(args[index], context.Horizon))
+            if (hash.IsExpired(args[index], context.ExpiryCutoff))
             {
                 context.Keyspace.OnFieldExpiring(key, args[index]);
                 hash.Remove(args[index]);
@@ -53,10 +53,10 @@ internal static class HashAccess
 
     /// <summary>Publishes the event for modified fields and reschedules their expiry.</summary>
     public static void OnFieldsChanged(CommandContext context, ReadOnlySpan<byte> key, HashValue hash,
-        ReadOnlySpan<byte> name)
+        ReadOnlySpan<byte> eventName)
     {
         context.Keyspace.ScheduleFieldExpiry(key, hash);
-        context.Keyspace.SignalModified(key, EventClass.Hash, name);
+        context.Keyspace.SignalModified(key, EventClass.Hash, eventName);
     }
 
     /// <summary>As <see cref="TryWrite"/>; an absent hash is created. False after a WRONGTYPE reply.</summary>
@@ -73,9 +73,9 @@ internal static class HashAccess
 
     /// <summary>Publishes the events for removed fields, and deletes the key if the hash is empty.</summary>
     public static void OnFieldsRemoved(CommandContext context, ReadOnlySpan<byte> key, HashValue hash,
-        ReadOnlySpan<byte> name)
+        ReadOnlySpan<byte> eventName)
     {
-        OnFieldsChanged(context, key, hash, name);
+        OnFieldsChanged(context, key, hash, eventName);
         if (hash.Count > 0)
             return;
         context.Keyspace.Remove(key);

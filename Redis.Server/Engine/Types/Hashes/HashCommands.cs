@@ -57,7 +57,7 @@ internal static class HashCommands
     {
         if (!HashAccess.TryWriteOrCreate(context, args, out HashValue hash))
             return;
-        if (hash.Contains(args[2], context.Horizon))
+        if (hash.Contains(args[2], context.ExpiryCutoff))
         {
             context.Reply.Integer(0);
             return;
@@ -87,10 +87,10 @@ internal static class HashCommands
     {
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash))
             return;
-        context.Reply.MapHeader(hash?.CountAt(context.Horizon) ?? 0);
+        context.Reply.MapHeader(hash?.CountAt(context.ExpiryCutoff) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+        for (HashCursor cursor = hash.EnumerateFields(context.ExpiryCutoff); cursor.MoveNext();)
         {
             context.Reply.BulkString(cursor.Field);
             context.Reply.BulkString(cursor.Value);
@@ -101,10 +101,10 @@ internal static class HashCommands
     {
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash))
             return;
-        context.Reply.ArrayHeader(hash?.CountAt(context.Horizon) ?? 0);
+        context.Reply.ArrayHeader(hash?.CountAt(context.ExpiryCutoff) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+        for (HashCursor cursor = hash.EnumerateFields(context.ExpiryCutoff); cursor.MoveNext();)
             context.Reply.BulkString(cursor.Field);
     }
 
@@ -112,10 +112,10 @@ internal static class HashCommands
     {
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash))
             return;
-        context.Reply.ArrayHeader(hash?.CountAt(context.Horizon) ?? 0);
+        context.Reply.ArrayHeader(hash?.CountAt(context.ExpiryCutoff) ?? 0);
         if (hash == null)
             return;
-        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+        for (HashCursor cursor = hash.EnumerateFields(context.ExpiryCutoff); cursor.MoveNext();)
             context.Reply.BulkString(cursor.Value);
     }
 
@@ -134,7 +134,7 @@ internal static class HashCommands
     private static void HLen(CommandContext context, CommandArgs args)
     {
         if (HashAccess.TryRead(context, args[1], out HashValue? hash))
-            context.Reply.Integer(hash?.CountAt(context.Horizon) ?? 0);
+            context.Reply.Integer(hash?.CountAt(context.ExpiryCutoff) ?? 0);
     }
 
     private static void HStrLen(CommandContext context, CommandArgs args)
@@ -142,20 +142,20 @@ internal static class HashCommands
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash))
             return;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        context.Reply.Integer(hash != null && hash.TryGet(args[2], context.Horizon, out PackedElement value)
+        context.Reply.Integer(hash != null && hash.TryGet(args[2], context.ExpiryCutoff, out PackedElement value)
             ? value.AsText(scratch).Length : 0);
     }
 
     private static void HExists(CommandContext context, CommandArgs args)
     {
         if (HashAccess.TryRead(context, args[1], out HashValue? hash))
-            context.Reply.Integer(hash != null && hash.Contains(args[2], context.Horizon));
+            context.Reply.Integer(hash != null && hash.Contains(args[2], context.ExpiryCutoff));
     }
 
     /// <summary>Replies with the field's value, or null.</summary>
     public static void ReplyField(CommandContext context, HashValue? hash, ReadOnlySpan<byte> field)
     {
-        if (hash != null && hash.TryGet(field, context.Horizon, out PackedElement value))
+        if (hash != null && hash.TryGet(field, context.ExpiryCutoff, out PackedElement value))
             context.Reply.BulkString(value);
         else
             context.Reply.Null();

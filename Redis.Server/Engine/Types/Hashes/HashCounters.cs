@@ -14,7 +14,7 @@ internal static class HashCounters
         }
 
         long value = 0;
-        if (hash != null && hash.TryGet(args[2], context.Horizon, out PackedElement old))
+        if (hash != null && hash.TryGet(args[2], context.ExpiryCutoff, out PackedElement old))
         {
             if (!old.IsInteger && !Numbers.TryParseInteger(old.Text, out value))
             {
@@ -49,7 +49,7 @@ internal static class HashCounters
         if (!HashAccess.TryWrite(context, args, out HashValue? hash))
             return;
         LongDouble value = default;
-        if (hash != null && hash.TryGet(args[2], context.Horizon, out PackedElement old))
+        if (hash != null && hash.TryGet(args[2], context.ExpiryCutoff, out PackedElement old))
         {
             if (!old.IsInteger && !LongDouble.TryParse(old.Text, out value))
             {
@@ -70,12 +70,12 @@ internal static class HashCounters
 
     /// <summary>Stores the new value of a field, keeping its expiry.</summary>
     private static void Store(CommandContext context, CommandArgs args, ReadOnlySpan<byte> value,
-        ReadOnlySpan<byte> name)
+        ReadOnlySpan<byte> eventName)
     {
         if (!HashAccess.TryWriteOrCreate(context, args, out HashValue hash))
             return;
         hash.Set(args[2], value, context.Options, keepExpiry: true);
         context.Keyspace.AddChangedField(args[2]);
-        context.Keyspace.SignalModified(args[1], EventClass.Hash, name);
+        context.Keyspace.SignalModified(args[1], EventClass.Hash, eventName);
     }
 }

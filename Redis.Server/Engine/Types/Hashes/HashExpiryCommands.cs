@@ -78,7 +78,7 @@ internal static class HashExpiryCommands
         context.Reply.ArrayHeader(args.Count - 4);
         for (int index = 4; index < args.Count; index++)
         {
-            bool exists = hash != null && hash.Contains(args[index], context.Horizon);
+            bool exists = hash != null && hash.Contains(args[index], context.ExpiryCutoff);
             bool isCleared = exists && hash!.ClearExpiry(args[index]);
             isChanged |= context.Keyspace.AddChangedField(args[index], isCleared);
             context.Reply.Integer(!exists ? NoField : isCleared ? Updated : NoExpiry);
@@ -90,7 +90,7 @@ internal static class HashExpiryCommands
     private static void Expire(CommandContext context, CommandArgs args, long from, long unit)
     {
         if (!HashAccess.TryWrite(context, args, out HashValue? hash)
-            || !TryTime(context, args, 2, from, unit, out long time))
+            || !TryParseTime(context, args, 2, from, unit, out long time))
         {
             return;
         }
@@ -118,7 +118,7 @@ internal static class HashExpiryCommands
     private static long ExpireField(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time,
         Condition condition)
     {
-        if (!hash.Contains(field, context.Horizon))
+        if (!hash.Contains(field, context.ExpiryCutoff))
             return NoField;
         long current = hash.Expiry?.TimeOf(field) ?? -1;
         // A field without an expiry compares as expiring later than any time.
@@ -132,7 +132,7 @@ internal static class HashExpiryCommands
         };
         if (!isMet)
             return ConditionNotMet;
-        if (time <= context.Horizon)
+        if (time <= context.ExpiryCutoff)
         {
             hash.Remove(field);
             return Deleted;
@@ -152,7 +152,7 @@ internal static class HashExpiryCommands
         context.Reply.ArrayHeader(args.Count - 4);
         for (int index = 4; index < args.Count; index++)
         {
-            if (hash == null || !hash.Contains(args[index], context.Horizon))
+            if (hash == null || !hash.Contains(args[index], context.ExpiryCutoff))
             {
                 context.Reply.Integer(NoField);
                 continue;
@@ -166,7 +166,7 @@ internal static class HashExpiryCommands
     /// Parses argument <paramref name="at"/> as an offset from <paramref name="from"/> in the given unit, and yields
     /// the absolute time. Returns false after replying with an error.
     /// </summary>
-    public static bool TryTime(CommandContext context, CommandArgs args, int at, long from, long unit, out long time)
+    public static bool TryParseTime(CommandContext context, CommandArgs args, int at, long from, long unit, out long time)
     {
         if (!context.TryInteger(args[at], out time))
             return false;

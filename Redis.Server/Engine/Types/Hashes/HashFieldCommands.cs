@@ -52,7 +52,7 @@ internal static class HashFieldCommands
         bool persists = args.Is(2, "persist"u8);
         bool expires = IsExpiry(context, args, 2, out long from, out long unit);
         long time = 0;
-        if (expires && !HashExpiryCommands.TryTime(context, args, 3, from, unit, out time))
+        if (expires && !HashExpiryCommands.TryParseTime(context, args, 3, from, unit, out time))
             return;
         int fields = expires ? 4 : persists ? 3 : 2;
         if (!HashExpiryCommands.TryFields(context, args, fields))
@@ -62,7 +62,7 @@ internal static class HashFieldCommands
         for (int index = fields + 2; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
-            if (hash is { Count: > 0 } && hash.Contains(args[index], context.Horizon))
+            if (hash is { Count: > 0 } && hash.Contains(args[index], context.ExpiryCutoff))
             {
                 isChanged |= persists ? context.Keyspace.AddChangedField(args[index], hash.ClearExpiry(args[index]))
                     : expires && Expire(context, hash, args[index], time);
@@ -77,7 +77,7 @@ internal static class HashFieldCommands
 
     private static void HSetEx(CommandContext context, CommandArgs args)
     {
-        if (!TryOptions(context, args, out SetOptions options)
+        if (!TryParseOptions(context, args, out SetOptions options)
             || !HashAccess.TryWrite(context, args, out HashValue? found))
         {
             return;
@@ -105,7 +105,7 @@ internal static class HashFieldCommands
     /// <summary>Sets a field's expiry, or deletes the field if that time has passed. Always returns true.</summary>
     private static bool Expire(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time)
     {
-        if (time > context.Horizon)
+        if (time > context.ExpiryCutoff)
             hash.SetExpiry(field, time);
         else if (hash.Count > 0)
             hash.Remove(field);
@@ -114,7 +114,7 @@ internal static class HashFieldCommands
 
     private static void NotifyExpiry(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, long time)
     {
-        if (time > context.Horizon)
+        if (time > context.ExpiryCutoff)
             HashAccess.OnFieldsChanged(context, key, hash, "hexpire"u8);
         else
             HashAccess.OnFieldsRemoved(context, key, hash, "hdel"u8);
@@ -124,7 +124,7 @@ internal static class HashFieldCommands
     {
         for (int index = options.First; options.Condition != Condition.None && index < args.Count; index += 2)
         {
-            bool exists = hash != null && hash.Contains(args[index], context.Horizon);
+            bool exists = hash != null && hash.Contains(args[index], context.ExpiryCutoff);
             if (exists != (options.Condition == Condition.AllExist))
                 return false;
         }
@@ -146,7 +146,7 @@ internal static class HashFieldCommands
     /// <summary>
     /// Parses HSETEX's options and finds its first field. Returns false after replying with an error.
     /// </summary>
-    private static bool TryOptions(CommandContext context, CommandArgs args, out SetOptions options)
+    private static bool TryParseOptions(CommandContext context, CommandArgs args, out SetOptions options)
     {
         options = default;
         for (int index = 2; index < args.Count; index++)
@@ -185,7 +185,7 @@ internal static class HashFieldCommands
             }
             else
             {
-                if (!HashExpiryCommands.TryTime(context, args, index, from, unit, out long time))
+                if (!HashExpiryCommands.TryParseTime(context, args, index, from, unit, out long time))
                     return false;
                 options = options with { Time = time };
             }
@@ -198,12 +198,12 @@ internal static class HashFieldCommands
     /// Checks that the numfields argument matches the number of field-value pairs after it. Returns false after
     /// replying with an error.
     /// </summary>
-    private static bool HasPairs(CommandContext context, CommandArgs args, int count)
+    private static bool HasPairs(CommandContext context, CommandArgs args, int numFieldsIndex)
     {
-        if (count + 2 >= args.Count)
+        if (numFieldsIndex + 2 >= args.Count)
             return Fail(context, WrongArity);
-        return context.TryInteger(args[count], 1, int.MaxValue, out long pairs, "ERR invalid number of fields"u8)
-            && (pairs * 2 == args.Count - count - 1 || Fail(context, WrongArity));
+        return context.TryInteger(args[numFieldsIndex], 1, int.MaxValue, out long pairs, "ERR invalid number of fields"u8)
+            && (pairs * 2 == args.Count - numFieldsIndex - 1 || Fail(context, WrongArity));
     }
 
     private static bool Fail(CommandContext context, ReadOnlySpan<byte> error)

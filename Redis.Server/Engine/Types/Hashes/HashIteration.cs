@@ -16,7 +16,7 @@ internal static class HashIteration
                 context.Reply.BulkString(RandomField(context, found, context.Random, ref firstLive).Name);
             return;
         }
-        if (!TryCount(context, args, "withvalues"u8, out long count, out bool hasValues)
+        if (!TryParseCount(context, args, "withvalues"u8, out long count, out bool hasValues)
             || !HashAccess.TryRead(context, args[1], out HashValue? hash))
         {
             return;
@@ -54,7 +54,7 @@ internal static class HashIteration
     /// <summary>
     /// Parses "count [WITHVALUES]", or ZRANDMEMBER's "count [WITHSCORES]". Returns false after replying with an error.
     /// </summary>
-    public static bool TryCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> with, out long count,
+    public static bool TryParseCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> with, out long count,
         out bool isWith)
     {
         isWith = args.Count == 4 && args.Is(3, with);
@@ -89,11 +89,11 @@ internal static class HashIteration
 
     private static void ReplyDistinct(CommandContext context, HashValue hash, long count, bool hasValues)
     {
-        int size = hash.CountAt(context.Horizon);
+        int size = hash.CountAt(context.ExpiryCutoff);
         ReplyHeader(context.Reply, Math.Min(count, size), hasValues);
         if (count >= size)
         {
-            for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+            for (HashCursor cursor = hash.EnumerateFields(context.ExpiryCutoff); cursor.MoveNext();)
                 ReplyField(context.Reply, new HashField(cursor.Field, cursor.Value), hasValues);
             return;
         }
@@ -113,7 +113,7 @@ internal static class HashIteration
                 ReplyField(context.Reply, hash.FieldAt(index), hasValues);
             return;
         }
-        HashCursor next = hash.EnumerateFields(context.Horizon);
+        HashCursor next = hash.EnumerateFields(context.ExpiryCutoff);
         for (int index = 0; next.MoveNext(); index++)
         {
             if (picked.Contains(index))
@@ -131,7 +131,7 @@ internal static class HashIteration
         {
             int index = context.Random.Next(hash.Count);
             HashField field = hash.FieldAt(index);
-            if (!hash.IsExpired(field.Name.Text, context.Horizon) && picked.Add(index))
+            if (!hash.IsExpired(field.Name.Text, context.ExpiryCutoff) && picked.Add(index))
                 ReplyField(context.Reply, field, hasValues);
         }
     }
@@ -153,10 +153,10 @@ internal static class HashIteration
         for (int tries = 0; tries < MaxTries; tries++)
         {
             HashField field = hash.FieldAt(random.Next(hash.Count));
-            if (!hash.IsExpired(field.Name.AsText(scratch), context.Horizon))
+            if (!hash.IsExpired(field.Name.AsText(scratch), context.ExpiryCutoff))
                 return field;
         }
-        while (hash.IsExpired(hash.FieldAt(firstLive).Name.AsText(scratch), context.Horizon))
+        while (hash.IsExpired(hash.FieldAt(firstLive).Name.AsText(scratch), context.ExpiryCutoff))
             firstLive++;
         return hash.FieldAt(firstLive);
     }
@@ -168,7 +168,7 @@ internal static class HashIteration
         int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        for (HashCursor cursor = hash.EnumerateFields(context.Horizon); cursor.MoveNext();)
+        for (HashCursor cursor = hash.EnumerateFields(context.ExpiryCutoff); cursor.MoveNext();)
         {
             ReadOnlySpan<byte> name = cursor.Field.AsText(scratch);
             if (!options.Matches(name))
@@ -191,7 +191,7 @@ internal static class HashIteration
         foreach (int index in found)
         {
             HashField pair = hash.FieldAt(index);
-            if (!options.Matches(pair.Name.Text) || hash.IsExpired(pair.Name.Text, context.Horizon))
+            if (!options.Matches(pair.Name.Text) || hash.IsExpired(pair.Name.Text, context.ExpiryCutoff))
                 continue;
             context.Reply.BulkString(pair.Name);
             if (!options.OmitsValues)

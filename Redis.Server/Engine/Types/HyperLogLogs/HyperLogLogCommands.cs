@@ -259,19 +259,19 @@ internal static class HyperLogLogCommands
     }
 
     /// <summary>
-    /// Finds a HyperLogLog for writing; none if the key is absent. If the key is absent and <paramref name="absent"/>
+    /// Finds a HyperLogLog for writing; none if the key is absent. If the key is absent and <paramref name="errorIfAbsent"/>
     /// is not empty, that error is written, but the result is still true.
     /// </summary>
     private static bool TryWrite(
         CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry,
-        ReadOnlySpan<byte> absent = default)
+        ReadOnlySpan<byte> errorIfAbsent = default)
     {
         if (!context.TryWriteString(key, out value, out entry))
             return false;
         if (value.IsNone)
         {
-            if (!absent.IsEmpty)
-                context.Reply.Error(absent);
+            if (!errorIfAbsent.IsEmpty)
+                context.Reply.Error(errorIfAbsent);
             return true;
         }
 

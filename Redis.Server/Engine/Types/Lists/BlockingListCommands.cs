@@ -28,8 +28,8 @@ internal static class BlockingListCommands
 
     private static void BLMove(CommandContext context, CommandArgs args)
     {
-        if (ListCommands.TryEnd(context, args[3], out ListEnd from)
-            && ListCommands.TryEnd(context, args[4], out ListEnd to))
+        if (ListCommands.TryParseEnd(context, args[3], out ListEnd from)
+            && ListCommands.TryParseEnd(context, args[4], out ListEnd to))
         {
             Move(context, args, from, to);
         }
@@ -78,7 +78,7 @@ internal static class BlockingListCommands
             return;
         }
 
-        if (!context.Waiting.TryWait(args, 1, 1, RedisType.List, deadline, movesOn: true))
+        if (!context.Waiting.TryWait(args, 1, 1, RedisType.List, deadline, writesSecondKey: true))
             context.Reply.Null();
     }
 }

@@ -221,7 +221,7 @@ internal static class ListCommands
 
     private static void LMove(CommandContext context, CommandArgs args)
     {
-        if (TryEnd(context, args[3], out ListEnd from) && TryEnd(context, args[4], out ListEnd to))
+        if (TryParseEnd(context, args[3], out ListEnd from) && TryParseEnd(context, args[4], out ListEnd to))
             Move(context, args, from, to);
     }
 
@@ -238,7 +238,7 @@ internal static class ListCommands
     }
 
     /// <summary>Parses LEFT or RIGHT. Returns false after replying with an error.</summary>
-    public static bool TryEnd(CommandContext context, ReadOnlySpan<byte> argument, out ListEnd end)
+    public static bool TryParseEnd(CommandContext context, ReadOnlySpan<byte> argument, out ListEnd end)
     {
         end = System.Text.Ascii.EqualsIgnoreCase(argument, "right"u8) ? ListEnd.Tail : ListEnd.Head;
         if (end == ListEnd.Tail || System.Text.Ascii.EqualsIgnoreCase(argument, "left"u8))

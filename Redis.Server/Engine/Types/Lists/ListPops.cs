@@ -22,9 +22,9 @@ internal static class ListPops
             return false;
         }
         int endIndex = at + (int)keys + 1;
-        if (!ListCommands.TryEnd(context, args[endIndex], out ListEnd end))
+        if (!ListCommands.TryParseEnd(context, args[endIndex], out ListEnd end))
             return false;
-        if (!TryCount(context, args, endIndex + 1, out long count))
+        if (!TryParseCount(context, args, endIndex + 1, out long count))
             return false;
         pop = new MultiPopArguments(at + 1, (int)keys, end, count);
         return true;
@@ -33,7 +33,7 @@ internal static class ListPops
     /// <summary>
     /// Parses "[COUNT n]" from argument <paramref name="at"/> to the end; false after an error reply.
     /// </summary>
-    public static bool TryCount(CommandContext context, CommandArgs args, int at, out long count)
+    public static bool TryParseCount(CommandContext context, CommandArgs args, int at, out long count)
     {
         count = 1;
         if (args.Count == at)
@@ -142,9 +142,9 @@ internal static class ListPops
 
     /// <summary>Publishes the events for removed elements, and deletes the key if the list is empty.</summary>
     public static void OnElementsRemoved(CommandContext context, ReadOnlySpan<byte> key, QuickList list,
-        ReadOnlySpan<byte> name)
+        ReadOnlySpan<byte> eventName)
     {
-        context.Keyspace.Notify(EventClass.List, name, key);
+        context.Keyspace.Notify(EventClass.List, eventName, key);
         if (list.Count == 0)
         {
             context.Keyspace.Remove(key);

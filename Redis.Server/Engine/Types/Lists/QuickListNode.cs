@@ -9,7 +9,7 @@ internal sealed class QuickListNode
     private const int EntryOverhead = 8;
 
     /// <summary>The size limit of a node, in bytes, when list-max-listpack-size is a number of elements.</summary>
-    private const int SafeSize = 8192;
+    private const int SizeSafetyLimit = 8192;
 
     private ListPack _pack;
     private bool _isShared;
@@ -79,5 +79,5 @@ internal sealed class QuickListNode
 
     private static bool Allows(int fill, long size, int count) => fill < 0
         ? size <= 2048L << Math.Min(-fill, 5)
-        : size <= SafeSize && count <= fill;
+        : size <= SizeSafetyLimit && count <= fill;
 }

@@ -24,7 +24,7 @@ internal static class SetAlgebra
             context.Reply.Error("ERR Number of keys can't be greater than number of args"u8);
             return;
         }
-        if (!TryLimit(context, args, 2 + (int)keys, out long limit)
+        if (!TryParseLimit(context, args, 2 + (int)keys, out long limit)
             || !TryReadAll(context, args, 2, (int)keys, out SetValue?[] sets))
         {
             return;
@@ -65,7 +65,7 @@ internal static class SetAlgebra
     /// Parses "[LIMIT n]" from argument <paramref name="at"/> on; long.MaxValue means no limit. Returns false after
     /// replying with an error.
     /// </summary>
-    public static bool TryLimit(CommandContext context, CommandArgs args, int at, out long limit)
+    public static bool TryParseLimit(CommandContext context, CommandArgs args, int at, out long limit)
     {
         limit = 0;
         for (int index = at; index < args.Count; index += 2)
@@ -94,12 +94,12 @@ internal static class SetAlgebra
         return true;
     }
 
-    private static void Store(CommandContext context, ReadOnlySpan<byte> key, SetValue result, ReadOnlySpan<byte> name)
+    private static void Store(CommandContext context, ReadOnlySpan<byte> key, SetValue result, ReadOnlySpan<byte> eventName)
     {
         if (result.Count > 0)
         {
             context.Keyspace.Set(key, new RedisValue(result));
-            context.Keyspace.SignalModified(key, EventClass.Set, name);
+            context.Keyspace.SignalModified(key, EventClass.Set, eventName);
         }
         else if (context.Keyspace.Remove(key))
         {

@@ -45,9 +45,9 @@ internal static class SetCommands
 
     /// <summary>Publishes the events for removed members, and deletes the key if the set is empty.</summary>
     public static void OnMembersRemoved(CommandContext context, ReadOnlySpan<byte> key, SetValue set,
-        ReadOnlySpan<byte> name)
+        ReadOnlySpan<byte> eventName)
     {
-        context.Keyspace.Notify(EventClass.Set, name, key);
+        context.Keyspace.Notify(EventClass.Set, eventName, key);
         if (set.Count == 0)
         {
             context.Keyspace.Remove(key);

@@ -36,7 +36,7 @@ internal static class SetRandom
         }
         long count = 0;
         bool hasCount = args.Count == 3;
-        if (hasCount && !TryCount(context, args[2], out count))
+        if (hasCount && !TryParseCount(context, args[2], out count))
             return;
         if (!context.TryRead(args[1], out SetValue? set))
             return;
@@ -48,7 +48,7 @@ internal static class SetRandom
             context.Reply.BulkString(set[context.Random.Next(set.Count)]);
     }
 
-    private static bool TryCount(CommandContext context, ReadOnlySpan<byte> argument, out long count)
+    private static bool TryParseCount(CommandContext context, ReadOnlySpan<byte> argument, out long count)
     {
         if (!context.TryInteger(argument, out count))
             return false;

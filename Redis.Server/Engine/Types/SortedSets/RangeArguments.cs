@@ -9,7 +9,7 @@ namespace Redis.Server.Engine;
 internal static class RangeArguments
 {
     /// <summary>Parses a score range. Returns false after replying with an error.</summary>
-    public static bool TryScores(CommandContext context, ReadOnlySpan<byte> min, ReadOnlySpan<byte> max,
+    public static bool TryParseScoreRange(CommandContext context, ReadOnlySpan<byte> min, ReadOnlySpan<byte> max,
         out ScoreRange range)
     {
         range = default;
@@ -24,7 +24,7 @@ internal static class RangeArguments
     }
 
     /// <summary>Parses a lexicographic range. Returns false after replying with an error.</summary>
-    public static bool TryMembers(CommandContext context, ReadOnlySpan<byte> min, ReadOnlySpan<byte> max,
+    public static bool TryParseLexRange(CommandContext context, ReadOnlySpan<byte> min, ReadOnlySpan<byte> max,
         out LexRange range)
     {
         range = default;

@@ -58,7 +58,7 @@ internal ref struct RangeQuery
 
                 index += 2;
             }
-            else if (!query.TryWord(args, index, isStored))
+            else if (!query.TryParseKeyword(args, index, isStored))
             {
                 context.Reply.Error(Errors.Syntax);
                 return false;
@@ -93,7 +93,7 @@ internal ref struct RangeQuery
         return new RankRange((int)(IsReverse ? length - first - count : first), (int)count);
     }
 
-    private bool TryWord(CommandArgs args, int index, bool isStored)
+    private bool TryParseKeyword(CommandArgs args, int index, bool isStored)
     {
         if (!isStored && args.Is(index, "withscores"u8))
             HasScores = true;
@@ -135,7 +135,7 @@ internal ref struct RangeQuery
         int min = IsReverse ? key + 2 : key + 1;
         int max = IsReverse ? key + 1 : key + 2;
         return _kind == RangeKind.Score
-            ? RangeArguments.TryScores(context, args[min], args[max], out _scores)
-            : RangeArguments.TryMembers(context, args[min], args[max], out _members);
+            ? RangeArguments.TryParseScoreRange(context, args[min], args[max], out _scores)
+            : RangeArguments.TryParseLexRange(context, args[min], args[max], out _members);
     }
 }

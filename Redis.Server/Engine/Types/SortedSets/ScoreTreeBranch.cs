@@ -89,7 +89,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     protected override void MoveToRight(ScoreTreeNode right, int count)
     {
         ScoreTreeBranch other = (ScoreTreeBranch)right;
-        Account(other, SizeOf(Count - count, count));
+        TransferSize(other, SizeOf(Count - count, count));
         MoveToRight(_children, Count, other._children, other.Count, count);
         MoveToRight(_sizes, Count, other._sizes, other.Count, count);
         MoveToRight(_lowest, Count, other._lowest, other.Count, count);
@@ -100,7 +100,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     protected override void MoveFromRight(ScoreTreeNode right, int count)
     {
         ScoreTreeBranch other = (ScoreTreeBranch)right;
-        Account(other, -other.SizeOf(0, count));
+        TransferSize(other, -other.SizeOf(0, count));
         MoveFromRight(_children, Count, other._children, other.Count, count);
         MoveFromRight(_sizes, Count, other._sizes, other.Count, count);
         MoveFromRight(_lowest, Count, other._lowest, other.Count, count);
@@ -108,7 +108,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         other.Count -= count;
     }
 
-    private void Account(ScoreTreeBranch other, int moved)
+    private void TransferSize(ScoreTreeBranch other, int moved)
     {
         _size -= moved;
         other._size += moved;

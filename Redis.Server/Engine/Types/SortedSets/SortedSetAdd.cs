@@ -37,7 +37,7 @@ internal static class SortedSetAdd
         int first = 2;
         while (first < args.Count && TryOption(args, first, ref options))
             first++;
-        if (!AreValid(context, options, args.Count - first) || !AreScores(context, args, first)
+        if (!TryValidateOptions(context, options, args.Count - first) || !TryValidateScores(context, args, first)
             || !context.TryWrite(args[1], out SortedSetValue? set))
         {
             return;
@@ -124,7 +124,7 @@ internal static class SortedSetAdd
         return option != Options.None;
     }
 
-    private static bool AreValid(CommandContext context, Options options, int arguments)
+    private static bool TryValidateOptions(CommandContext context, Options options, int arguments)
     {
         const Options Either = Options.OnlyNew | Options.OnlyExisting;
         Options bounds = options & (Options.OnlyNew | Options.OnlyGreater | Options.OnlyLess);
@@ -144,7 +144,7 @@ internal static class SortedSetAdd
     }
 
     /// <summary>Validates all scores up front, so that an invalid one leaves the set unchanged.</summary>
-    private static bool AreScores(CommandContext context, CommandArgs args, int first)
+    private static bool TryValidateScores(CommandContext context, CommandArgs args, int first)
     {
         for (int index = first; index < args.Count; index += 2)
         {

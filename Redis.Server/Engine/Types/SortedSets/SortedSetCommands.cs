@@ -84,9 +84,9 @@ internal static class SortedSetCommands
 
     /// <summary>Publishes the events for removed members, and deletes the key if the set is empty.</summary>
     public static void OnMembersRemoved(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue set,
-        ReadOnlySpan<byte> name)
+        ReadOnlySpan<byte> eventName)
     {
-        context.Keyspace.Notify(EventClass.SortedSet, name, key);
+        context.Keyspace.Notify(EventClass.SortedSet, eventName, key);
         if (set.Count == 0)
         {
             context.Keyspace.Remove(key);
@@ -242,7 +242,7 @@ internal static class SortedSetCommands
                 continue;
             context.Reply.BulkString(members.KeyAt(index));
             // Unlike other replies, ZSCAN of a hash table formats scores with 17 significant digits.
-            context.Reply.BulkString(digits[..Numbers.FormatLongDouble(members.ValueAt(index), digits)]);
+            context.Reply.BulkString(digits[..Numbers.FormatDouble17Digits(members.ValueAt(index), digits)]);
             count += 2;
         }
         context.Reply.EndDeferred(headerOffset, '*', count);

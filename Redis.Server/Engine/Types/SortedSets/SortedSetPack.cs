@@ -24,7 +24,7 @@ internal struct SortedSetPack
     /// <summary>Adds a member that is not there yet.</summary>
     public void Add(double score, ReadOnlySpan<byte> member)
     {
-        int position = Below(new EntryBound(score, member), _pack.First, out _);
+        int position = SkipBelow(new EntryBound(score, member), _pack.First, out _);
         if (position == ListPack.None)
         {
             Append(score, member);
@@ -62,8 +62,8 @@ internal struct SortedSetPack
 
     public readonly RankRange Within<TBound>(TBound start, TBound end) where TBound : IScoreBound, allows ref struct
     {
-        int position = Below(start, _pack.First, out int first);
-        Below(end, position, out int count);
+        int position = SkipBelow(start, _pack.First, out int first);
+        SkipBelow(end, position, out int count);
         return count == 0 ? RankRange.Empty : new RankRange(first, count);
     }
 
@@ -73,7 +73,7 @@ internal struct SortedSetPack
     /// Counts the entries before <paramref name="bound"/> from <paramref name="position"/> on, and returns the position
     /// of the first entry after it.
     /// </summary>
-    private readonly int Below<TBound>(TBound bound, int position, out int count)
+    private readonly int SkipBelow<TBound>(TBound bound, int position, out int count)
         where TBound : IScoreBound, allows ref struct
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
@@ -104,6 +104,6 @@ internal struct SortedSetPack
     {
         return IsStoredAsInteger(score)
             ? new PackedElement((long)score)
-            : PackedElement.FromText(digits[..Numbers.FormatLongDouble(score, digits)]);
+            : PackedElement.FromText(digits[..Numbers.FormatDouble17Digits(score, digits)]);
     }
 }

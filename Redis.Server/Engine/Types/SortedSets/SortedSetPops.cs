@@ -33,7 +33,7 @@ internal static class SortedSetPops
             context.Reply.Error(Errors.Syntax);
             return false;
         }
-        if (!ListPops.TryCount(context, args, endIndex + 1, out long count))
+        if (!ListPops.TryParseCount(context, args, endIndex + 1, out long count))
             return false;
         pop = new MultiPopArguments(at + 1, (int)keys, isMax, count);
         return true;

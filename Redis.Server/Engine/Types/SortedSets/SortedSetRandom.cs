@@ -15,7 +15,7 @@ internal static class SortedSetRandom
                 context.Reply.BulkString(found.Seek(context.Random.Next(found.Count)).Member);
             return;
         }
-        if (!HashIteration.TryCount(context, args, "withscores"u8, out long count, out bool hasScores)
+        if (!HashIteration.TryParseCount(context, args, "withscores"u8, out long count, out bool hasScores)
             || !context.TryRead(args[1], out SortedSetValue? set))
         {
             return;

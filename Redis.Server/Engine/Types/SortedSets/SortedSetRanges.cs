@@ -58,7 +58,7 @@ internal static class SortedSetRanges
 
     public static void ZRemRangeByScore(CommandContext context, CommandArgs args)
     {
-        if (RangeArguments.TryScores(context, args[2], args[3], out ScoreRange range)
+        if (RangeArguments.TryParseScoreRange(context, args[2], args[3], out ScoreRange range)
             && context.TryWrite(args[1], out SortedSetValue? set))
         {
             Remove(context, args[1], set, set?.Within(range) ?? RankRange.Empty, "zremrangebyscore"u8);
@@ -67,7 +67,7 @@ internal static class SortedSetRanges
 
     public static void ZRemRangeByLex(CommandContext context, CommandArgs args)
     {
-        if (RangeArguments.TryMembers(context, args[2], args[3], out LexRange range)
+        if (RangeArguments.TryParseLexRange(context, args[2], args[3], out LexRange range)
             && context.TryWrite(args[1], out SortedSetValue? set))
         {
             Remove(context, args[1], set, set?.Within(range) ?? RankRange.Empty, "zremrangebylex"u8);
@@ -76,7 +76,7 @@ internal static class SortedSetRanges
 
     public static void ZCount(CommandContext context, CommandArgs args)
     {
-        if (RangeArguments.TryScores(context, args[2], args[3], out ScoreRange range)
+        if (RangeArguments.TryParseScoreRange(context, args[2], args[3], out ScoreRange range)
             && context.TryRead(args[1], out SortedSetValue? set))
         {
             context.Reply.Integer(set?.Within(range).Count ?? 0);
@@ -85,7 +85,7 @@ internal static class SortedSetRanges
 
     public static void ZLexCount(CommandContext context, CommandArgs args)
     {
-        if (RangeArguments.TryMembers(context, args[2], args[3], out LexRange range)
+        if (RangeArguments.TryParseLexRange(context, args[2], args[3], out LexRange range)
             && context.TryRead(args[1], out SortedSetValue? set))
         {
             context.Reply.Integer(set?.Within(range).Count ?? 0);
@@ -105,12 +105,12 @@ internal static class SortedSetRanges
     }
 
     private static void Remove(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue? set, RankRange range,
-        ReadOnlySpan<byte> name)
+        ReadOnlySpan<byte> eventName)
     {
         if (range.Count > 0)
         {
             set!.RemoveRange(range);
-            SortedSetCommands.OnMembersRemoved(context, key, set, name);
+            SortedSetCommands.OnMembersRemoved(context, key, set, eventName);
         }
         context.Reply.Integer(range.Count);
     }

@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 internal sealed class SortedSetRdbReader(DataOptions options)
 {
     // Thresholds that prevent conversion to a listpack.
-    private static readonly DataOptions Tables = new() { ZsetMaxListpackEntries = 0 };
+    private static readonly DataOptions NeverListPack = new() { ZsetMaxListpackEntries = 0 };
 
     private readonly ListPackReader _listPack = new();
     private readonly ZipListReader _zipList = new();
@@ -30,7 +30,7 @@ internal sealed class SortedSetRdbReader(DataOptions options)
         }
 
         return table.Count == 0 ? null
-            : SortedSetValue.FromTable(table, origin == RdbOrigin.Snapshot ? Tables : options);
+            : SortedSetValue.FromTable(table, origin == RdbOrigin.Snapshot ? NeverListPack : options);
     }
 
     private SortedSetValue ReadSortedSetListPack(RdbInput input, RdbOrigin origin)

@@ -40,7 +40,7 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         {
             RedisDigest member = new();
             member.Append(cursor.Member.AsText(text));
-            member.Append(text[..Numbers.FormatLongDouble(cursor.Score, text)]);
+            member.Append(text[..Numbers.FormatDouble17Digits(cursor.Score, text)]);
             digest.Add(member);
         }
     }

@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 /// An index of a group's pending entries by delivery time and then id. It is derived data, built on the first claim
 /// that needs it.
 /// </summary>
-internal sealed class DeliveryOrder(MemoryCounter tally)
+internal sealed class DeliveryOrder(MemoryCounter memory)
 {
     // The size of one tree node.
     private const int BytesPerEntry = 72;
@@ -17,15 +17,15 @@ internal sealed class DeliveryOrder(MemoryCounter tally)
     public void Add(long time, StreamId id)
     {
         if (_entries.Add((time, id)))
-            tally.Bytes += BytesPerEntry;
+            memory.Bytes += BytesPerEntry;
     }
 
     public void Remove(long time, StreamId id)
     {
         if (_entries.Remove((time, id)))
-            tally.Bytes -= BytesPerEntry;
+            memory.Bytes -= BytesPerEntry;
     }
 
     /// <summary>Subtracts the index's memory from the stream's memory counter when its group is deleted.</summary>
-    public void Release() => tally.Bytes -= (long)BytesPerEntry * _entries.Count;
+    public void Release() => memory.Bytes -= (long)BytesPerEntry * _entries.Count;
 }

@@ -18,7 +18,7 @@ internal sealed class IdTable<T>
     private const int PageSize = 128;
     private const int MinPageCapacity = 4;
 
-    private readonly MemoryCounter _tally;
+    private readonly MemoryCounter _memory;
     private Page[] _pages = [];
 
     // The index of the first live page. Removing from the front advances it instead of shifting the others.
@@ -27,7 +27,7 @@ internal sealed class IdTable<T>
 
     private long _bytes;
 
-    public IdTable(MemoryCounter tally) => _tally = tally;
+    public IdTable(MemoryCounter memory) => _memory = memory;
 
     public int Count { get; private set; }
 
@@ -46,10 +46,10 @@ internal sealed class IdTable<T>
     public int Generation { get; private set; }
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public IdTable<T> Share(MemoryCounter tally)
+    public IdTable<T> Share(MemoryCounter memory)
     {
         Generation++;
-        IdTable<T> copy = new(tally)
+        IdTable<T> copy = new(memory)
         {
             _pages = _pages[_first.._end],
             _end = _end - _first,
@@ -196,7 +196,7 @@ internal sealed class IdTable<T>
     private void AddMemory(long bytes)
     {
         _bytes += bytes;
-        _tally.Bytes += bytes;
+        _memory.Bytes += bytes;
     }
 
     private Page GetWritablePage(int page)

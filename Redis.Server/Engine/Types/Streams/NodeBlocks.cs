@@ -13,7 +13,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     private const int NodeCapacity = DefaultNodeSize + 512;
 
     // Offset 0 is skipped, because it marks a listpack that has its own array.
-    private const int FirstNode = 8;
+    private const int FirstNodeOffset = 8;
 
     private const int MinBlockSize = 16 * 1024;
     private const int MaxBlockSize = 256 * 1024;
@@ -26,7 +26,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     private int _next;
 
     // An emptied block that is kept for reuse.
-    private byte[]? _empty;
+    private byte[]? _spareBlock;
 
     /// <summary>Allocates a new last node. The previous one must have been closed.</summary>
     /// <param name="entryBytes">The size of the node's first entry.</param>
@@ -40,9 +40,9 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (_block is null || _next + NodeCapacity > _block.Length)
         {
             int size = (int)Math.Min(streamBytes / MinBlockCount, MaxBlockSize);
-            _block = _empty?.Length >= size ? _empty : GC.AllocateUninitializedArray<byte>(size);
-            _empty = null;
-            _next = FirstNode;
+            _block = _spareBlock?.Length >= size ? _spareBlock : GC.AllocateUninitializedArray<byte>(size);
+            _spareBlock = null;
+            _next = FirstNodeOffset;
         }
 
         return ListPack.CreateIn(_block, _next, NodeCapacity);
@@ -67,7 +67,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     public long Remove(StreamId id, in StreamNode removed, long streamBytes)
     {
         if (streamBytes < MaxBlockSize)
-            _empty = null;
+            _spareBlock = null;
         byte[] block = removed.Pack.BackingArray;
         if (!removed.Pack.IsSlice)
             return 0;
@@ -99,7 +99,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (removed.IsUnshared(nodes.Generation) && IsBlockBoundary(before) && IsBlockBoundary(end)
             && streamBytes >= MaxBlockSize)
         {
-            _empty = block;
+            _spareBlock = block;
         }
         return memoryChange;
     }

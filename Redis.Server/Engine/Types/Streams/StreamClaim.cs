@@ -8,7 +8,7 @@ internal struct StreamClaim
     private long _minIdle;
     private long _deliveryTime;
     private long _deliveryCount;
-    private bool _addsPending;
+    private bool _isForced;
     private bool _repliesWithIds;
 
     /// <summary>Whether the claim sets an earlier delivery time, which may wake consumers blocked with CLAIM.</summary>
@@ -85,7 +85,7 @@ internal struct StreamClaim
     public readonly bool TryClaim(CommandContext context, StreamGroup group, StreamConsumer consumer, StreamId id)
     {
         bool isPending = group.TryFindPending(id, out PendingEntry pending);
-        if (isPending ? !pending.IsIdle(context.Now, _minIdle) : !_addsPending)
+        if (isPending ? !pending.IsIdle(context.Now, _minIdle) : !_isForced)
             return false;
         if (!isPending)
             pending = new PendingEntry(id, consumer, context.Now, 1);
@@ -111,7 +111,7 @@ internal struct StreamClaim
         bool hasValue = index + 1 < args.Count;
         if (args.Is(index, "force"u8))
         {
-            _addsPending = true;
+            _isForced = true;
         }
         else if (args.Is(index, "justid"u8))
         {

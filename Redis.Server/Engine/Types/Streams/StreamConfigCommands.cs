@@ -29,14 +29,14 @@ internal static class StreamConfigCommands
         if (!stream.Contains(entry))
             context.Reply.Error("ERR No such message in stream"u8);
         else if (!stream.GetOrCreateProducers().TryFind(args[2], args[3], context.Now, out StreamId earlier))
-            Remember(context, stream.GetOrCreateProducers(), args, entry);
+            RecordId(context, stream.GetOrCreateProducers(), args, entry);
         else if (earlier == entry)
             context.Reply.Ok();
         else
             context.Reply.Error("ERR IID already exists for this producer with a different stream ID"u8);
     }
 
-    private static void Remember(CommandContext context, StreamProducers producers, CommandArgs args, StreamId entry)
+    private static void RecordId(CommandContext context, StreamProducers producers, CommandArgs args, StreamId entry)
     {
         producers.Add(args[2], args[3], entry);
         context.Reply.Ok();

@@ -7,8 +7,8 @@ internal sealed class StreamConsumer : INamed
 
     private readonly byte[] _name;
 
-    public StreamConsumer(byte[] name, int number, MemoryCounter tally)
-        : this(name, number, new IdTable<Nothing>(tally)) => tally.Bytes += MemoryBytes;
+    public StreamConsumer(byte[] name, int number, MemoryCounter memory)
+        : this(name, number, new IdTable<Nothing>(memory)) => memory.Bytes += MemoryBytes;
 
     private StreamConsumer(byte[] name, int number, IdTable<Nothing> pending)
     {
@@ -40,10 +40,10 @@ internal sealed class StreamConsumer : INamed
     public IdTable<Nothing> Pending { get; }
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public StreamConsumer Share(MemoryCounter tally)
+    public StreamConsumer Share(MemoryCounter memory)
     {
-        tally.Bytes += MemoryBytes;
-        return new StreamConsumer(_name, Number, Pending.Share(tally)) { SeenTime = SeenTime, ActiveTime = ActiveTime };
+        memory.Bytes += MemoryBytes;
+        return new StreamConsumer(_name, Number, Pending.Share(memory)) { SeenTime = SeenTime, ActiveTime = ActiveTime };
     }
 
     /// <summary>The empty value type of a table that is used as a set.</summary>

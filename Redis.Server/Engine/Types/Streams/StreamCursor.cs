@@ -40,7 +40,7 @@ internal ref struct StreamCursor
     /// Creates a forward cursor that resumes after a saved position (a mark), which must still be valid.
     /// </summary>
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamMark before)
-        : this(nodes, from, StreamId.Max, isReverse: false, before.Place) => _offsetBefore = before.Offset;
+        : this(nodes, from, StreamId.Max, isReverse: false, before.NodePosition) => _offsetBefore = before.Offset;
 
     private StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse, IdPosition place)
     {

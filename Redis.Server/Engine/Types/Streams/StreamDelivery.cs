@@ -60,7 +60,7 @@ internal static class StreamDelivery
         CommandContext context, StreamValue stream, StreamGroup group, long minIdle, long maxCount)
     {
         List<StreamId> found = [];
-        foreach (StreamId id in group.InOrderOfDelivery)
+        foreach (StreamId id in group.InClaimOrder)
         {
             if (found.Count >= maxCount || !group.TryFindPending(id, out PendingEntry pending)
                 || !pending.IsIdle(context.Now, minIdle))

@@ -12,41 +12,41 @@ internal sealed class StreamGroup : INamed
     private const int NoOwner = -1;
 
     private readonly byte[] _name;
-    private readonly MemoryCounter _tally;
+    private readonly MemoryCounter _memory;
     private readonly IdTable<Delivery> _pending;
     private readonly NameTable<StreamConsumer> _consumers;
 
     // The consumers by number. The numbers of deleted consumers are reused.
-    private readonly List<StreamConsumer?> _numbered;
-    private readonly Stack<int> _free;
+    private readonly List<StreamConsumer?> _consumersByNumber;
+    private readonly Stack<int> _freeNumbers;
 
     // A counter of XNACK releases. A released entry stores the counter's value in place of its delivery time, so
     // released entries sort in the order of their release, and before all delivered entries.
     private long _lastReleaseSequence;
     private DeliveryOrder? _order;
 
-    public StreamGroup(ReadOnlySpan<byte> name, MemoryCounter tally)
+    public StreamGroup(ReadOnlySpan<byte> name, MemoryCounter memory)
     {
         _name = name.ToArray();
-        _tally = tally;
-        _pending = new IdTable<Delivery>(tally);
+        _memory = memory;
+        _pending = new IdTable<Delivery>(memory);
         _consumers = new NameTable<StreamConsumer>();
-        _numbered = [];
-        _free = [];
-        tally.Bytes += MemoryBytes;
+        _consumersByNumber = [];
+        _freeNumbers = [];
+        memory.Bytes += MemoryBytes;
     }
 
-    private StreamGroup(StreamGroup other, MemoryCounter tally)
+    private StreamGroup(StreamGroup other, MemoryCounter memory)
     {
         _name = other._name;
-        _tally = tally;
-        _pending = other._pending.Share(tally);
-        _consumers = new NameTable<StreamConsumer>(other._consumers.Select(consumer => consumer.Share(tally)));
-        _numbered = [.. other._numbered.Select(consumer => consumer is null ? null : _consumers.Find(consumer.Name))];
-        _free = new Stack<int>(other._free);
+        _memory = memory;
+        _pending = other._pending.Share(memory);
+        _consumers = new NameTable<StreamConsumer>(other._consumers.Select(consumer => consumer.Share(memory)));
+        _consumersByNumber = [.. other._consumersByNumber.Select(consumer => consumer is null ? null : _consumers.Find(consumer.Name))];
+        _freeNumbers = new Stack<int>(other._freeNumbers);
         (LastDeliveredId, EntriesRead) = (other.LastDeliveredId, other.EntriesRead);
         (ReleasedCount, _lastReleaseSequence) = (other.ReleasedCount, other._lastReleaseSequence);
-        tally.Bytes += MemoryBytes;
+        memory.Bytes += MemoryBytes;
     }
 
     public ReadOnlySpan<byte> Name => _name;
@@ -74,7 +74,7 @@ internal sealed class StreamGroup : INamed
     /// <summary>
     /// The pending entries in claim order: first the released ones, then the delivered ones, oldest first.
     /// </summary>
-    public IEnumerable<StreamId> InOrderOfDelivery => (_order ??= MakeOrder()).Ids;
+    public IEnumerable<StreamId> InClaimOrder => (_order ??= MakeOrder()).Ids;
 
     /// <summary>The lowest pending id. There must be a pending entry.</summary>
     public StreamId FirstPendingId => _pending.IdAt(_pending.First);
@@ -86,7 +86,7 @@ internal sealed class StreamGroup : INamed
     public long MemoryBytes => OverheadBytes + HeapSize.Array(_name.Length);
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public StreamGroup Share(MemoryCounter tally) => new(this, tally);
+    public StreamGroup Share(MemoryCounter memory) => new(this, memory);
 
     /// <summary>Advances the last delivered id and the read count if the entry is new to the group.</summary>
     public void RecordRead(StreamValue stream, StreamId id)
@@ -109,14 +109,14 @@ internal sealed class StreamGroup : INamed
     {
         if (_consumers.Find(name) is not null)
             return null;
-        if (!_free.TryPop(out int number))
+        if (!_freeNumbers.TryPop(out int number))
         {
-            number = _numbered.Count;
-            _numbered.Add(null);
+            number = _consumersByNumber.Count;
+            _consumersByNumber.Add(null);
         }
 
-        StreamConsumer added = new(name.ToArray(), number, _tally) { SeenTime = now };
-        _numbered[number] = added;
+        StreamConsumer added = new(name.ToArray(), number, _memory) { SeenTime = now };
+        _consumersByNumber[number] = added;
         _consumers.TryAdd(added);
         return added;
     }
@@ -132,9 +132,9 @@ internal sealed class StreamGroup : INamed
         }
 
         _consumers.Remove(consumer.Name);
-        _numbered[consumer.Number] = null;
-        _free.Push(consumer.Number);
-        _tally.Bytes -= consumer.MemoryBytes;
+        _consumersByNumber[consumer.Number] = null;
+        _freeNumbers.Push(consumer.Number);
+        _memory.Bytes -= consumer.MemoryBytes;
         return count;
     }
 
@@ -144,12 +144,12 @@ internal sealed class StreamGroup : INamed
         foreach (StreamConsumer consumer in _consumers)
         {
             consumer.Pending.Release();
-            _tally.Bytes -= consumer.MemoryBytes;
+            _memory.Bytes -= consumer.MemoryBytes;
         }
 
         _order?.Release();
         _pending.Release();
-        _tally.Bytes -= MemoryBytes;
+        _memory.Bytes -= MemoryBytes;
     }
 
     public bool TryFindPending(StreamId id, out PendingEntry entry)
@@ -257,8 +257,8 @@ internal sealed class StreamGroup : INamed
     {
         if (consumer == NoOwner)
             ReleasedCount--;
-        else if (_numbered[consumer]!.Pending.TryFind(id, out IdPosition place))
-            _numbered[consumer]!.Pending.RemoveAt(place);
+        else if (_consumersByNumber[consumer]!.Pending.TryFind(id, out IdPosition place))
+            _consumersByNumber[consumer]!.Pending.RemoveAt(place);
     }
 
     private void RemoveAt(IdPosition place)
@@ -269,7 +269,7 @@ internal sealed class StreamGroup : INamed
 
     private DeliveryOrder MakeOrder()
     {
-        DeliveryOrder order = new(_tally);
+        DeliveryOrder order = new(_memory);
         for (IdPosition at = _pending.First; !_pending.IsNone(at); at = _pending.Next(at))
             order.Add(_pending.ValueAt(at).Time, _pending.IdAt(at));
         return order;
@@ -279,7 +279,7 @@ internal sealed class StreamGroup : INamed
     {
         Delivery delivery = _pending.ValueAt(place);
         return delivery.Consumer == NoOwner ? new PendingEntry(_pending.IdAt(place), null, 0, delivery.Count)
-            : new PendingEntry(_pending.IdAt(place), _numbered[delivery.Consumer], delivery.Time, delivery.Count);
+            : new PendingEntry(_pending.IdAt(place), _consumersByNumber[delivery.Consumer], delivery.Time, delivery.Count);
     }
 
     /// <summary>

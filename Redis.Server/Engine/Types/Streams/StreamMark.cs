@@ -6,10 +6,10 @@ namespace Redis.Server.Engine;
 /// </summary>
 /// <param name="Id">The entry's id.</param>
 /// <param name="Node">The id of its node.</param>
-/// <param name="Place">The node's position in the table.</param>
+/// <param name="NodePosition">The node's position in the table.</param>
 /// <param name="Offset">
 /// The byte offset of the entry's last listpack element. It is relative to the end of the node's header (the master
 /// entry), because the header changes size when its counts do.
 /// </param>
 /// <param name="Removals">The stream's count of removed nodes when the mark was made.</param>
-internal readonly record struct StreamMark(StreamId Id, StreamId Node, IdPosition Place, int Offset, long Removals);
+internal readonly record struct StreamMark(StreamId Id, StreamId Node, IdPosition NodePosition, int Offset, long Removals);

@@ -15,23 +15,23 @@ internal sealed class StreamProducers
     // The estimated overhead per id: table entries, a queue slot and object headers.
     private const int BytesPerEntry = 120;
 
-    private readonly MemoryCounter _tally;
+    private readonly MemoryCounter _memory;
     private readonly IdTable<IdempotencyRecord> _records;
 
     // An index by producer, built lazily so that a snapshot's copy does not need one.
     private Dict<Producer>? _producers;
     private long _bytes;
 
-    public StreamProducers(MemoryCounter tally)
+    public StreamProducers(MemoryCounter memory)
     {
-        _tally = tally;
-        _records = new IdTable<IdempotencyRecord>(tally);
+        _memory = memory;
+        _records = new IdTable<IdempotencyRecord>(memory);
     }
 
-    private StreamProducers(StreamProducers other, MemoryCounter tally)
+    private StreamProducers(StreamProducers other, MemoryCounter memory)
     {
-        _tally = tally;
-        _records = other._records.Share(tally);
+        _memory = memory;
+        _records = other._records.Share(memory);
         (Duration, MaxSize, Added, Duplicates) = (other.Duration, other.MaxSize, other.Added, other.Duplicates);
         AddMemory(other._bytes);
     }
@@ -60,7 +60,7 @@ internal sealed class StreamProducers
     private Dict<Producer> Producers => _producers ??= Index();
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
-    public StreamProducers Share(MemoryCounter tally) => new(this, tally);
+    public StreamProducers Share(MemoryCounter memory) => new(this, memory);
 
     /// <summary>Sets the limits. As in Redis, changing them discards all ids.</summary>
     public void Configure(long duration, long maxSize)
@@ -134,24 +134,24 @@ internal sealed class StreamProducers
     /// <summary>
     /// Stores an idempotency id without incrementing <see cref="Added"/>. Returns false if the entry already has one.
     /// </summary>
-    public bool TryLoad(StreamId entry, in IdempotencyRecord sent)
+    public bool TryLoad(StreamId entry, in IdempotencyRecord item)
     {
-        if (!_records.TryAdd(entry, sent))
+        if (!_records.TryAdd(entry, item))
             return false;
-        AddMemory(CostOf(sent));
+        AddMemory(CostOf(item));
         if (_producers is not null)
-            Index(_producers, entry, sent);
+            Index(_producers, entry, item);
         return true;
     }
 
-    private static long CostOf(in IdempotencyRecord sent) => BytesPerEntry + HeapSize.Array(sent.Id.Length);
+    private static long CostOf(in IdempotencyRecord item) => BytesPerEntry + HeapSize.Array(item.Id.Length);
 
-    private static void Index(Dict<Producer> producers, StreamId entry, in IdempotencyRecord sent)
+    private static void Index(Dict<Producer> producers, StreamId entry, in IdempotencyRecord item)
     {
-        ref Producer producer = ref producers.GetOrAdd(sent.Producer, out bool existed);
+        ref Producer producer = ref producers.GetOrAdd(item.Producer, out bool existed);
         if (!existed)
             producer = new Producer(new Dict<StreamId>(), new Queue<StreamId>());
-        producer.Entries.GetOrAdd(sent.Id, out _) = entry;
+        producer.Entries.GetOrAdd(item.Id, out _) = entry;
         producer.Order.Enqueue(entry);
     }
 
@@ -184,7 +184,7 @@ internal sealed class StreamProducers
     private void AddMemory(long bytes)
     {
         _bytes += bytes;
-        _tally.Bytes += bytes;
+        _memory.Bytes += bytes;
     }
 
     /// <summary>The producer and idempotency id of an entry.</summary>

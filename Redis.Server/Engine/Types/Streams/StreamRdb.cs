@@ -23,15 +23,15 @@ internal static class StreamRdb
         }
 
         output.Length((ulong)stream.Count);
-        WriteLengths(output, stream.LastId);
-        WriteLengths(output, stream.FirstId);
-        WriteLengths(output, stream.MaxDeletedId);
+        WriteIdAsLengths(output, stream.LastId);
+        WriteIdAsLengths(output, stream.FirstId);
+        WriteIdAsLengths(output, stream.MaxDeletedId);
         output.Length((ulong)stream.EntriesAdded);
         output.Length((ulong)stream.Groups.Count);
         foreach (StreamGroup group in stream.Groups)
         {
             output.String(group.Name);
-            WriteLengths(output, group.LastDeliveredId);
+            WriteIdAsLengths(output, group.LastDeliveredId);
             output.Length(unchecked((ulong)group.EntriesRead));
             output.Length((ulong)group.PendingCount);
             for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
@@ -97,7 +97,7 @@ internal static class StreamRdb
             foreach (IdPosition place in places)
             {
                 output.String(producers.All.ValueAt(place).Id);
-                WriteLengths(output, producers.All.IdAt(place));
+                WriteIdAsLengths(output, producers.All.IdAt(place));
             }
         }
 
@@ -116,7 +116,7 @@ internal static class StreamRdb
             for (ulong ids = input.ReadLength(); ids > 0; ids--)
             {
                 byte[] id = input.ReadString();
-                producers.TryLoad(ReadLengths(input), new StreamProducers.IdempotencyRecord(name, id));
+                producers.TryLoad(ReadIdAsLengths(input), new StreamProducers.IdempotencyRecord(name, id));
             }
         }
 
@@ -133,13 +133,13 @@ internal static class StreamRdb
         for (ulong left = input.ReadLength(); left > 0; left--)
             ReadNode(input, stream);
         _ = input.ReadLength(); // the entry count, already known from the nodes
-        stream.LastId = ReadLengths(input);
+        stream.LastId = ReadIdAsLengths(input);
         stream.UpdateFirstId();
         stream.EntriesAdded = stream.Count;
         if (type != RdbType.StreamListPacks)
         {
-            _ = ReadLengths(input); // the first entry's id
-            stream.MaxDeletedId = ReadLengths(input);
+            _ = ReadIdAsLengths(input); // the first entry's id
+            stream.MaxDeletedId = ReadIdAsLengths(input);
             stream.EntriesAdded = (long)input.ReadLength();
         }
 
@@ -195,7 +195,7 @@ internal static class StreamRdb
     private static void ReadGroup(RdbInput input, RdbType type, StreamValue stream)
     {
         byte[] name = input.ReadString();
-        StreamId last = ReadLengths(input);
+        StreamId last = ReadIdAsLengths(input);
         long read = type == RdbType.StreamListPacks ? stream.EntriesReadAt(last) : unchecked((long)input.ReadLength());
         StreamGroup group = stream.AddGroup(name, last, read)
             ?? throw input.CorruptionError("A stream has a group twice");
@@ -239,13 +239,13 @@ internal static class StreamRdb
         return consumer.PendingCount;
     }
 
-    private static void WriteLengths(RdbOutput output, StreamId id)
+    private static void WriteIdAsLengths(RdbOutput output, StreamId id)
     {
         output.Length(id.Milliseconds);
         output.Length(id.Sequence);
     }
 
-    private static StreamId ReadLengths(RdbInput input)
+    private static StreamId ReadIdAsLengths(RdbInput input)
     {
         ulong milliseconds = input.ReadLength();
         return new StreamId(milliseconds, input.ReadLength());

@@ -3,7 +3,7 @@ namespace Redis.Server.Engine;
 /// <summary>The options and argument positions of XREAD and XREADGROUP.</summary>
 internal readonly struct StreamReadArguments
 {
-    private const int FewEntries = 100;
+    private const int MaxSmallReadCount = 100;
 
     public int FirstKey { get; private init; }
 
@@ -144,7 +144,7 @@ internal readonly struct StreamReadArguments
     /// <summary>Whether the command reads only a few entries of one stream, and so takes microseconds.</summary>
     public static bool IsSmallRead(CommandArgs args) =>
         IndexOfOption(args, "count"u8) is > 0 and int place && Numbers.TryParseInteger(args[place + 1], out long count)
-            && count is > 0 and <= FewEntries && args.Is(args.Count - 3, "streams"u8);
+            && count is > 0 and <= MaxSmallReadCount && args.Is(args.Count - 3, "streams"u8);
 
     /// <summary>
     /// Rewrites the command with each $ resolved to an id, so that a rerun returns the entries added since it blocked.

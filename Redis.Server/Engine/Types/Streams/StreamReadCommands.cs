@@ -10,14 +10,14 @@ internal static class StreamReadCommands
             Keys.RangeAfterKeyword("STREAMS", 1, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
-            QuickIf = StreamReadArguments.IsSmallRead, ParsesKeys = StreamReadArguments.ParseKeys,
+            QuickIf = StreamReadArguments.IsSmallRead, KeyParser = StreamReadArguments.ParseKeys,
         },
         new("xreadgroup", -7, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
             AclCategories.Stream, XReadGroup,
             Keys.RangeAfterKeyword("STREAMS", 4, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
-            QuickIf = StreamReadArguments.IsSmallRead, ParsesKeys = StreamReadArguments.ParseKeys,
+            QuickIf = StreamReadArguments.IsSmallRead, KeyParser = StreamReadArguments.ParseKeys,
         },
     ];
 
@@ -105,7 +105,7 @@ internal static class StreamReadCommands
                 return;
             }
 
-            if (!TryHistory(context, args[read.FirstId + i], out _, out _))
+            if (!TryParseGroupReadId(context, args[read.FirstId + i], out _, out _))
                 return;
         }
 
@@ -120,7 +120,7 @@ internal static class StreamReadCommands
                 group = stream!.FindGroup(args[read.Group]);
             }
 
-            TryHistory(context, args[read.FirstId + i], out StreamId after, out bool isHistory);
+            TryParseGroupReadId(context, args[read.FirstId + i], out StreamId after, out bool isHistory);
             StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, key, group!, args[read.Group + 1]);
             if (isHistory)
                 StreamDelivery.ReplyHistory(context, key, stream!, group!, consumer, after, read.MaxCount);
@@ -139,7 +139,7 @@ internal static class StreamReadCommands
     /// Parses XREADGROUP's id: ">" for new entries, or an id to read the consumer's history after. Returns false after
     /// replying with an error.
     /// </summary>
-    private static bool TryHistory(CommandContext context, ReadOnlySpan<byte> text, out StreamId after,
+    private static bool TryParseGroupReadId(CommandContext context, ReadOnlySpan<byte> text, out StreamId after,
         out bool isHistory)
     {
         after = default;

@@ -14,7 +14,7 @@ internal sealed class StreamValue : RedisObject
 
     private const int OverheadBytes = 200;
 
-    private readonly MemoryCounter _tally = new();
+    private readonly MemoryCounter _memory = new();
     private readonly IdTable<StreamNode> _nodes;
     private readonly NodeBlocks _blocks;
     private readonly NameTable<StreamGroup> _groups;
@@ -24,7 +24,7 @@ internal sealed class StreamValue : RedisObject
 
     public StreamValue()
     {
-        _nodes = new IdTable<StreamNode>(_tally);
+        _nodes = new IdTable<StreamNode>(_memory);
         _blocks = new NodeBlocks(_nodes);
         _groups = new NameTable<StreamGroup>();
     }
@@ -32,12 +32,12 @@ internal sealed class StreamValue : RedisObject
     private StreamValue(StreamValue other)
     {
         other._blocks.Share();
-        _nodes = other._nodes.Share(_tally);
+        _nodes = other._nodes.Share(_memory);
         _blocks = new NodeBlocks(_nodes);
-        _groups = new NameTable<StreamGroup>(other._groups.Select(group => group.Share(_tally)));
+        _groups = new NameTable<StreamGroup>(other._groups.Select(group => group.Share(_memory)));
         _count = other._count;
         _nodeBytes = other._nodeBytes;
-        Producers = other.Producers?.Share(_tally);
+        Producers = other.Producers?.Share(_memory);
         (FirstId, LastId, MaxDeletedId, EntriesAdded) =
             (other.FirstId, other.LastId, other.MaxDeletedId, other.EntriesAdded);
     }
@@ -50,7 +50,7 @@ internal sealed class StreamValue : RedisObject
 
     public override int Count => _count;
 
-    public override long MemoryBytes => OverheadBytes + _nodeBytes + _tally.Bytes;
+    public override long MemoryBytes => OverheadBytes + _nodeBytes + _memory.Bytes;
 
     /// <summary>The id of the first entry; 0-0 when there is none.</summary>
     public StreamId FirstId { get; private set; }
@@ -97,7 +97,7 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>Returns <see cref="Producers"/>, creating it if needed.</summary>
-    public StreamProducers GetOrCreateProducers() => Producers ??= new StreamProducers(_tally);
+    public StreamProducers GetOrCreateProducers() => Producers ??= new StreamProducers(_memory);
 
     /// <summary>An empty stream with the configured limits for producers.</summary>
     public static StreamValue Create(DataOptions options)
@@ -173,7 +173,7 @@ internal sealed class StreamValue : RedisObject
         if (!group.LastDeliveredId.TryNext(out StreamId first))
             return Range(StreamId.Max, StreamId.Min);
         return mark.Id == group.LastDeliveredId && mark.Removals == _removals
-            && _nodes.IsAt(mark.Place, mark.Node)
+            && _nodes.IsAt(mark.NodePosition, mark.Node)
             ? new StreamCursor(_nodes, first, mark) : Range(first, StreamId.Max);
     }
 
@@ -190,7 +190,7 @@ internal sealed class StreamValue : RedisObject
     {
         if (_groups.Find(name) is not null)
             return null;
-        StreamGroup added = new(name, _tally) { LastDeliveredId = lastDelivered, EntriesRead = entriesRead };
+        StreamGroup added = new(name, _memory) { LastDeliveredId = lastDelivered, EntriesRead = entriesRead };
         _groups.TryAdd(added);
         return added;
     }

@@ -23,7 +23,7 @@ internal sealed class FrozenString(byte[] bytes, int length)
     public bool IsFinished => (long)_next * PieceLength >= length;
 
     /// <summary>Whether this view shares the given buffer.</summary>
-    public bool IsIn(Span<byte> buffer) => bytes.AsSpan() == buffer;
+    public bool SharesBuffer(Span<byte> buffer) => bytes.AsSpan() == buffer;
 
     /// <summary>
     /// Copies the pieces of a range that is about to be modified, unless they are already taken or copied.
@@ -39,9 +39,9 @@ internal sealed class FrozenString(byte[] bytes, int length)
     }
 
     /// <summary>Returns the next piece with its content from when the snapshot began.</summary>
-    public ReadOnlySpan<byte> Take() => _saved.Remove(_next, out byte[]? saved) ? Taken(saved) : Taken(Piece(_next));
+    public ReadOnlySpan<byte> Take() => _saved.Remove(_next, out byte[]? saved) ? Advance(saved) : Advance(Piece(_next));
 
-    private ReadOnlySpan<byte> Taken(ReadOnlySpan<byte> piece)
+    private ReadOnlySpan<byte> Advance(ReadOnlySpan<byte> piece)
     {
         _next++;
         return piece;

@@ -102,10 +102,10 @@ internal static class IncrementCommand
     }
 
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, int entry, RedisValue value,
-        ReadOnlySpan<byte> name, in IncrementOptions options, long at)
+        ReadOnlySpan<byte> eventName, in IncrementOptions options, long at)
     {
         Keyspace keyspace = context.Keyspace;
-        if (options.IsAbsolute && at <= context.Horizon)
+        if (options.IsAbsolute && at <= context.ExpiryCutoff)
         {
             if (keyspace.Remove(key))
                 keyspace.SignalModified(key, EventClass.Generic, "del"u8);
@@ -116,7 +116,7 @@ internal static class IncrementCommand
             keyspace.Set(key, value);
         else
             keyspace.Store(entry, value);
-        keyspace.SignalModified(key, EventClass.String, name);
+        keyspace.SignalModified(key, EventClass.String, eventName);
         if (options.Persists && keyspace.ClearExpiry(key))
         {
             keyspace.Notify(EventClass.Generic, "persist"u8, key);

@@ -116,7 +116,7 @@ internal static class StringCommands
         Reply(context, value);
         if (value.IsNone)
             return;
-        if (options.Expiry.IsSpecified && options.Expiry.IsAbsolute && expiresAt <= context.Horizon)
+        if (options.Expiry.IsSpecified && options.Expiry.IsAbsolute && expiresAt <= context.ExpiryCutoff)
         {
             context.Keyspace.Remove(key);
             context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);

@@ -7,7 +7,7 @@ internal static class SubstringCommands
     [
         new("append", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, Append,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Insert))
-        { Traits = CommandTraits.ChangesPart },
+        { Traits = CommandTraits.ModifiesStringInPlace },
         new("getrange", 4, CommandFlags.ReadOnly, AclCategories.String, GetRange,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access))
         { Traits = CommandTraits.Quick },
@@ -15,7 +15,7 @@ internal static class SubstringCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("setrange", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, SetRange,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
-        { Traits = CommandTraits.ChangesPart },
+        { Traits = CommandTraits.ModifiesStringInPlace },
     ];
 
     public static void Append(CommandContext context, CommandArgs args)

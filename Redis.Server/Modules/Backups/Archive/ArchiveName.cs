@@ -25,7 +25,7 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
     public static ArchiveName? Parse(string name)
     {
         string[] parts = name.Split('-', '.');
-        if (parts is not ["archive", { Length: BackupName.ClusterLength } group, _, _, _, _, _, var extension]
+        if (parts is not ["archive", { Length: BackupName.ShortIdLength } group, _, _, _, _, _, var extension]
             || (Number(parts[2]), Number(parts[3]), Number(parts[6])) is not ({ } first, { } last, { } term)
             || (Time(parts[4]), Time(parts[5])) is not ({ } from, { } to))
         {
@@ -37,7 +37,7 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
     }
 
     /// <summary>The archive's files among a store's names.</summary>
-    public static List<ArchiveName> In(IEnumerable<string> names) => [.. names.Select(Parse).OfType<ArchiveName>()];
+    public static List<ArchiveName> ParseAll(IEnumerable<string> names) => [.. names.Select(Parse).OfType<ArchiveName>()];
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture,
         $"archive-{Group}-{First:D12}-{Last:D12}-{Text(From)}-{Text(To)}-{Term}.{(IsBase ? "rdb" : "log")}");

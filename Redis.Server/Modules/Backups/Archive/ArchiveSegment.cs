@@ -83,7 +83,7 @@ internal sealed class ArchiveSegment : IDisposable
     }
 
     /// <summary>The file name under which the leader of a term stores the entries added so far.</summary>
-    public ArchiveName NameIn(long term) => new(
+    public ArchiveName FileNameForTerm(long term) => new(
         BackupName.ShortId(GroupId), Previous.Index + 1, Last.Index, _firstTime, Last.Time, term, IsBase: false);
 
     public void WriteTo(Stream output)

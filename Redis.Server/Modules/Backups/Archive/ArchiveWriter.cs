@@ -39,7 +39,7 @@ internal sealed class ArchiveWriter(
         if (_segment.Last == Position)
             return false;
 
-        ArchiveName name = _segment.NameIn(term);
+        ArchiveName name = _segment.FileNameForTerm(term);
         store.Put(name.ToString(), _segment.WriteTo, stream => ArchiveSegment.Read(stream));
         Position = _segment.Last;
         DeleteSuperseded();

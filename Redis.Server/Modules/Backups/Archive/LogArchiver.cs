@@ -211,7 +211,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         string group = BackupName.ShortId(services.Host.Self.ClusterId);
         try
         {
-            return ArchiveName.In(store.List()).Exists(name => name.Group == group && name.Last >= checkpoint.Index)
+            return ArchiveName.ParseAll(store.List()).Exists(name => name.Group == group && name.Last >= checkpoint.Index)
                 ? checkpoint : default;
         }
         catch (IOException)

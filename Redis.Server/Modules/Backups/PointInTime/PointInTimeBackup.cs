@@ -102,7 +102,7 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         }
 
         return [.. groups.Select((group, i) =>
-            new BackedUpGroup(group.GroupId, SlotText.Of(slots[i]), new FileInfo(group.Path).Length))];
+            new BackedUpGroup(group.GroupId, SlotText.Format(slots[i]), new FileInfo(group.Path).Length))];
     }
 
     private ReplayedGroup Replay(History history, string group, RecoveryTarget target) =>
@@ -114,7 +114,7 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         DateTimeOffset time = DateTimeOffset.FromUnixTimeMilliseconds(
             Math.Min(groups[0].Time, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
         BackupContents contents = new(time, Describe(groups));
-        string name = BackupName.Of(time, groups[0].GroupId);
+        string name = BackupName.Create(time, groups[0].GroupId);
         List<Stream> files = [];
         try
         {

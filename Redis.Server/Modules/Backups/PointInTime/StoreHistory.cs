@@ -9,7 +9,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
     private readonly Dictionary<string, StoredBackup> _backups = [];
     private IReadOnlyList<string> _names = [];
 
-    public IEnumerable<LogRange> ListRanges() => ArchiveName.In(_names = store.List()).Where(file => !file.IsBase)
+    public IEnumerable<LogRange> ListRanges() => ArchiveName.ParseAll(_names = store.List()).Where(file => !file.IsBase)
         .Select(file => new LogRange($"{file}", file.Group, file.First, file.Last, file.From, file.To, () =>
         {
             LogExcerpt? excerpt = null;
@@ -18,7 +18,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         }));
 
     public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) =>
-        ArchiveName.In(_names).Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
+        ArchiveName.ParseAll(_names).Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
             .Select(file => new ReplayBase($"{file}", file.Last, file.To,
                 output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, output, stop))))
             .Concat(FindBackups(group, target).Take(BackupsToOffer));

@@ -16,7 +16,7 @@ internal sealed class BackupOrigins(CommandContext context) : ISnapshotPart
     private string[] _origins = [];
 
     /// <summary>The origins that an RDB file records.</summary>
-    public static string[] In(RdbExtras extras) => Words(extras, Field);
+    public static string[] ReadFrom(RdbExtras extras) => Words(extras, Field);
 
     public void Save(RdbExtras extras)
     {
@@ -24,12 +24,12 @@ internal sealed class BackupOrigins(CommandContext context) : ISnapshotPart
             extras.Add(Field, Encoding.Latin1.GetBytes(string.Join(' ', _origins)));
     }
 
-    public void Restore(RdbExtras extras) => _origins = In(extras);
+    public void Restore(RdbExtras extras) => _origins = ReadFrom(extras);
 
     public void RestoreBackup(RdbExtras extras)
     {
         if (context.Version >= GroupVersion.BackupOrigins)
-            _origins = [.. Words(extras, WriterField).Union(In(extras)).Union(_origins).Take(MaxOrigins)];
+            _origins = [.. Words(extras, WriterField).Union(ReadFrom(extras)).Union(_origins).Take(MaxOrigins)];
     }
 
     private static string[] Words(RdbExtras extras, string field) =>

@@ -27,10 +27,10 @@ internal sealed class Restoring(CommandContext context)
     private long _completedId;
 
     /// <summary>Whether a restore is in progress, during which clients cannot write. Thread-safe.</summary>
-    public bool IsOn => Volatile.Read(ref _copy) is { } copy && copy == context.Replacement.Copy;
+    public bool IsInProgress => Volatile.Read(ref _copy) is { } copy && copy == context.Replacement.Copy;
 
     /// <summary>Null unless a restore is in progress. Thread-safe.</summary>
-    public RestoreProgress? Progress => IsOn ? _progress : null;
+    public RestoreProgress? Progress => IsInProgress ? _progress : null;
 
     /// <summary>Raised when a restore starts.</summary>
     public event Action? Begun;
@@ -59,7 +59,7 @@ internal sealed class Restoring(CommandContext context)
     }
 
     /// <summary>Adds a chunk, and ignores one that was sent again. Returns an error reply, or null.</summary>
-    public string? Add(long id, long offset, ReadOnlySpan<byte> piece)
+    public string? Add(long id, long offset, ReadOnlySpan<byte> chunk)
     {
         if (Find(id) is not { } copy)
             return NotInProgress;
@@ -69,8 +69,8 @@ internal sealed class Restoring(CommandContext context)
 
         if (offset == _progress.Received)
         {
-            copy.Add(piece);
-            _progress = new RestoreProgress(offset + piece.Length, context.Now);
+            copy.Add(chunk);
+            _progress = new RestoreProgress(offset + chunk.Length, context.Now);
         }
 
         return copy.Refusal is { } refusal ? $"ERR {refusal}" : null;
@@ -89,7 +89,7 @@ internal sealed class Restoring(CommandContext context)
     public string? End(long id)
     {
         if (Find(id) is not { } copy)
-            return id == _completedId && !IsOn ? null : NotInProgress; // END is idempotent
+            return id == _completedId && !IsInProgress ? null : NotInProgress; // END is idempotent
 
         string? refusal = context.Replacement.Adopt(copy);
         if (refusal is null)
@@ -97,7 +97,7 @@ internal sealed class Restoring(CommandContext context)
             foreach (ISnapshotPart part in context.SnapshotParts)
                 part.RestoreBackup(copy.Extras);
 
-            context.Common?.OnBackupRestored();
+            context.SharedItemObserver?.OnBackupRestored();
             _completedId = id;
         }
 
@@ -110,7 +110,7 @@ internal sealed class Restoring(CommandContext context)
 
     private void Close(bool isRestored)
     {
-        if (IsOn)
+        if (IsInProgress)
         {
             context.Replacement.DropCopy();
             Ended?.Invoke(isRestored);
@@ -119,5 +119,5 @@ internal sealed class Restoring(CommandContext context)
         Volatile.Write(ref _copy, null);
     }
 
-    private IncomingCopy? Find(long id) => IsOn && id == _id ? _copy : null;
+    private IncomingCopy? Find(long id) => IsInProgress && id == _id ? _copy : null;
 }

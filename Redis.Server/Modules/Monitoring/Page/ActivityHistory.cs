@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Monitoring;
 internal readonly record struct Activity(double Requests, long Median, long Slow);
 
 /// <summary>A ring buffer of a node's activity in the last hour, in 15-second steps. Thread-safe.</summary>
-internal sealed class ActivityHistory(ReplyLatencySampler times)
+internal sealed class ActivityHistory(ReplyLatencySampler latencies)
 {
     public const int Steps = 240;
 
@@ -56,8 +56,8 @@ internal sealed class ActivityHistory(ReplyLatencySampler times)
     {
         // CONFIG RESETSTAT resets the total to zero.
         long added = answered >= _answeredBefore ? answered - _answeredBefore : answered;
-        (long p50, long p99) = times.Percentiles();
-        times.Clear();
+        (long p50, long p99) = latencies.Percentiles();
+        latencies.Clear();
         // Steps during which the process was suspended count as idle.
         for (long missed = Math.Min((elapsed / StepLength) - 1, Steps); missed > 0; missed--)
             _steps[_completedSteps++ % Steps] = default;

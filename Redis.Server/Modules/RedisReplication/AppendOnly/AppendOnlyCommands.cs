@@ -12,7 +12,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
 
     private readonly SourceCommands _commands = new(context);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private ReplicationSource _position = new(Number: 0, Host: "", Port: 0);
+    private ReplicationSource _position = new(SourceId: 0, Host: "", Port: 0);
     private byte[] _buffer = new byte[2 * ReadSize];
     private int _length;
 
@@ -69,7 +69,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
                     + $"{_parser.Error}. Copy it again, or check it with redis-check-aof.");
         }
 
-        SourceCommandKind kind = SourceCommandClassifier.Of(_parser.Args(_parser.Frame(rest, length)));
+        SourceCommandKind kind = SourceCommandClassifier.Classify(_parser.Args(_parser.Frame(rest, length)));
         if (kind is SourceCommandKind.Multi or SourceCommandKind.Exec)
             isInTransaction = kind == SourceCommandKind.Multi;
 
@@ -88,7 +88,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
             context.Version = GroupVersion.Newest; // other members receive only the resulting snapshot
             context.BeginEntry(default, now());
             _position = _commands.Run(_position, commands.Span);
-            context.EndEntry(expiries: 0);
+            context.EndEntry(maxExpiries: 0);
             context.Version = version;
         });
         if (_position.StopReason.Length > 0)

@@ -40,10 +40,10 @@ internal sealed class Backlog
             Volatile.Write(ref _end, offset);
         }
 
-        Publish();
+        WakeReaders();
     }
 
-    /// <summary>Appends bytes. Waiting readers wake only at the next <see cref="Publish"/>.</summary>
+    /// <summary>Appends bytes. Waiting readers wake only at the next <see cref="WakeReaders"/>.</summary>
     public void Append(ReadOnlySpan<byte> bytes)
     {
         lock (_lock)
@@ -66,7 +66,7 @@ internal sealed class Backlog
     }
 
     /// <summary>Wakes the waiting readers.</summary>
-    public void Publish()
+    public void WakeReaders()
     {
         if (Volatile.Read(ref _dataAvailable) is not null)
             Interlocked.Exchange(ref _dataAvailable, null)?.SetResult();

@@ -11,7 +11,7 @@ internal static class DerivedReplicationId
 {
     private const int CommonLength = 26;
 
-    public static string Of(string replicationId, long end) =>
+    public static string Derive(string replicationId, long end) =>
         string.Create(CultureInfo.InvariantCulture, $"{replicationId.AsSpan(0, CommonLength)}{end:x14}");
 
     /// <summary>Whether both ids are, or derive from, the same feed id.</summary>
@@ -19,9 +19,9 @@ internal static class DerivedReplicationId
         && a.AsSpan(0, CommonLength).SequenceEqual(b.AsSpan(0, CommonLength));
 
     /// <summary>Maps a replica's id to the feed's id if the replica has received its whole supplement.</summary>
-    public static string Resolve(string known, long offset, string replicationId) =>
-        AreSame(known, replicationId)
-            && long.TryParse(known.AsSpan(CommonLength), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
+    public static string Resolve(string replicaId, long offset, string replicationId) =>
+        AreSame(replicaId, replicationId)
+            && long.TryParse(replicaId.AsSpan(CommonLength), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
                 out long end)
-            && offset >= end ? replicationId : known;
+            && offset >= end ? replicationId : replicaId;
 }

@@ -132,7 +132,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             Task.Run(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation),
             transport, cancellation).ConfigureAwait(false))
         {
-            await SendWithFieldTimesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
+            await SendWithFieldExpiriesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
         }
         else
         {
@@ -174,7 +174,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         _description.State = ReplicaState.Copying;
         bool hasKeys = _description.Content == CopyContent.Everything;
         bool hasSupplement = hasKeys && !_description.IsRdbOnly
-            && replicas.GroupVersion >= GroupVersion.FieldTimesOfReplicas
+            && replicas.GroupVersion >= GroupVersion.ReplicatedFieldExpiries
             && await ParseAsync(() => FullSyncSupplement.IsNeeded(snapshot)).ConfigureAwait(false);
         if (replicationId is not null)
         {
@@ -182,7 +182,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             // counts them as part of the stream, so announce an offset that is lower by their length.
             long length = hasSupplement ? await ParseAsync(() => SendSupplement(_ => { })).ConfigureAwait(false) : 0;
             string id = length > 0
-                ? DerivedReplicationId.Of(position.ReplicationId, position.Offset) : position.ReplicationId;
+                ? DerivedReplicationId.Derive(position.ReplicationId, position.Offset) : position.ReplicationId;
             string reply = FormattableString.Invariant($"+FULLRESYNC {id} {position.Offset - length}\r\n");
             await SendAsync(transport, reply).ConfigureAwait(false);
         }
@@ -211,7 +211,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// Sends the snapshot in the format that includes hash field expiries. The converted file's length is not known in
     /// advance, so the file ends with a random EOF marker.
     /// </summary>
-    private static async Task SendWithFieldTimesAsync(
+    private static async Task SendWithFieldExpiriesAsync(
         Transport transport, Stream snapshot, CancellationToken cancellation)
     {
         string marker = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(20));

@@ -38,7 +38,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     {
         (long leaseEnd, string replicationId) = FeedPayload.Read(payload);
         if (!_isRunning)
-            Begin(replicationId, context.Version >= GroupVersion.FieldTimesOfReplicas ? FirstOffset : 0, leaseEnd);
+            Begin(replicationId, context.Version >= GroupVersion.ReplicatedFieldExpiries ? FirstOffset : 0, leaseEnd);
 
         _leaseEnd = Math.Max(_leaseEnd, leaseEnd);
         _effects.Recorder!.RequestAcknowledgement();
@@ -47,7 +47,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     /// <summary>Forces a full resync once the group version lets replicas receive hash field expiries.</summary>
     public void OnVersionRaised()
     {
-        if (Backlog.End < FirstOffset && context.Version >= GroupVersion.FieldTimesOfReplicas)
+        if (Backlog.End < FirstOffset && context.Version >= GroupVersion.ReplicatedFieldExpiries)
             ForceFullResync();
     }
 
@@ -60,7 +60,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         {
             byte[] seed = [.. Encoding.ASCII.GetBytes(Backlog.ReplicationId),
                 .. BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(context.Entry.Index))];
-            long offset = context.Version >= GroupVersion.FieldTimesOfReplicas ? Math.Max(Backlog.End, FirstOffset)
+            long offset = context.Version >= GroupVersion.ReplicatedFieldExpiries ? Math.Max(Backlog.End, FirstOffset)
                 : Backlog.End;
             Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, 20)), offset, _leaseEnd);
         }
@@ -139,7 +139,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         if (isTransaction)
             Backlog.Append("*1\r\n$4\r\nEXEC\r\n"u8);
 
-        Backlog.Publish();
+        Backlog.WakeReaders();
         _offsets.Add(context.Entry.Index, Backlog.End);
     }
 }

@@ -8,12 +8,12 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </summary>
 internal static class NewerCommandRewriter
 {
-    public static bool Has(CommandArgs args) => args.Is(0, "set"u8) ? HasCondition(args)
-        : args.Is(0, "msetex"u8) && args.Count > 3 && KeysOf(args) > 0;
+    public static bool NeedsRewrite(CommandArgs args) => args.Is(0, "set"u8) ? HasCondition(args)
+        : args.Is(0, "msetex"u8) && args.Count > 3 && KeyCount(args) > 0;
 
     public static void Translate(CommandArgs args, RespWriter commands)
     {
-        (int first, int end) = args.Is(0, "set"u8) ? (1, 3) : (2, 2 + (2 * KeysOf(args)));
+        (int first, int end) = args.Is(0, "set"u8) ? (1, 3) : (2, 2 + (2 * KeyCount(args)));
         List<int> options = [];
         for (int i = end; i < args.Count; i++)
         {
@@ -35,7 +35,7 @@ internal static class NewerCommandRewriter
     }
 
     /// <summary>The number of keys of an MSETEX; 0 if it is malformed.</summary>
-    private static int KeysOf(CommandArgs args) =>
+    private static int KeyCount(CommandArgs args) =>
         Numbers.TryParseInteger(args[1], out long keys) && keys > 0 && keys <= (args.Count - 2) / 2 ? (int)keys : 0;
 
     private static bool HasCondition(CommandArgs args)

@@ -3,12 +3,12 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>
 /// The upstream Redis that the cluster replicates from, and the progress so far. Part of the replicated state.
 /// </summary>
-/// <param name="Number">
+/// <param name="SourceId">
 /// The log index of the REPLICAOF entry that selected the source. It identifies the source in later entries.
 /// </param>
 /// <param name="Host">The source's host name or address.</param>
 /// <param name="Port">The source's port.</param>
-internal sealed record ReplicationSource(long Number, string Host, int Port)
+internal sealed record ReplicationSource(long SourceId, string Host, int Port)
 {
     /// <summary>The replication id of the applied data; empty before the first full sync.</summary>
     public string ReplicationId { get; init; } = "";

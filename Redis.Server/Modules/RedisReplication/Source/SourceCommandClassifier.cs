@@ -28,13 +28,13 @@ internal enum SourceCommandKind
 /// <summary>Classifies the commands of a replication stream.</summary>
 internal static class SourceCommandClassifier
 {
-    public static SourceCommandKind Of(CommandArgs args) =>
+    public static SourceCommandKind Classify(CommandArgs args) =>
         args.Count == 0 || args.Is(0, "ping"u8) || args[0] is [(byte)'#', ..] ? SourceCommandKind.Ignored
         : args.Is(0, "select"u8) ? SourceCommandKind.Select
         : args.Is(0, "multi"u8) ? SourceCommandKind.Multi
         : args.Is(0, "exec"u8) ? SourceCommandKind.Exec
         : args.Is(0, "replconf"u8) ? SourceCommandKind.GetAck
-        : NewerCommandRewriter.Has(args) ? SourceCommandKind.Newer
+        : NewerCommandRewriter.NeedsRewrite(args) ? SourceCommandKind.Newer
         : SourceCommandKind.Run;
 
     /// <summary>

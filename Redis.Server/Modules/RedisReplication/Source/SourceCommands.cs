@@ -50,7 +50,7 @@ internal sealed class SourceCommands(CommandContext context)
             ReadOnlySpan<byte> rest = commands[done..];
             _parser.Parse(rest, out int length);
             CommandArgs args = _parser.Args(_parser.Frame(rest, length));
-            switch (SourceCommandClassifier.Of(args))
+            switch (SourceCommandClassifier.Classify(args))
             {
                 case SourceCommandKind.Select:
                     database = Numbers.TryParseInteger(args[1], out long selected) ? (int)selected : database;
@@ -100,7 +100,7 @@ internal sealed class SourceCommands(CommandContext context)
         {
             context.Run(command, args);
         }
-        catch (Exception exception) when (DeterministicFault.Is(exception))
+        catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
             return $"'{command.FullName}' of the source could not be run: {exception.Message}";
         }

@@ -22,7 +22,7 @@ internal sealed class SourceConnector : IDisposable
     private CancellationTokenSource? _stop;
 
     // The id of the source being replicated from, which is the log index of its REPLICAOF entry; 0 for none.
-    private long _followed;
+    private long _currentSourceId;
     private volatile SourceLink? _link;
 
     public SourceConnector(
@@ -61,14 +61,14 @@ internal sealed class SourceConnector : IDisposable
     public void Reconcile()
     {
         long wanted = _consensus.State.Role == RaftRole.Leader
-            && _context.SourceState.Source is { StopReason: "" } source ? source.Number : 0;
+            && _context.SourceState.Source is { StopReason: "" } source ? source.SourceId : 0;
         lock (_lock)
         {
-            if (wanted == _followed)
+            if (wanted == _currentSourceId)
                 return;
 
             Stop();
-            _followed = wanted;
+            _currentSourceId = wanted;
             if (wanted != 0)
             {
                 CancellationTokenSource stop = _stop = new CancellationTokenSource();
@@ -83,12 +83,12 @@ internal sealed class SourceConnector : IDisposable
         _stop = null;
     }
 
-    private async Task FollowAsync(long number, CancellationToken stop)
+    private async Task FollowAsync(long sourceId, CancellationToken stop)
     {
         string before = "";
         while (!stop.IsCancellationRequested)
         {
-            string reason = await TryFollowAsync(number, stop).ConfigureAwait(false);
+            string reason = await TryFollowAsync(sourceId, stop).ConfigureAwait(false);
             if (reason != before && !stop.IsCancellationRequested)
                 _logger.LogWarning("No connection to the upstream Redis: {Reason}", reason);
 
@@ -98,16 +98,16 @@ internal sealed class SourceConnector : IDisposable
     }
 
     /// <summary>Replicates until the link fails, and returns the reason.</summary>
-    private async Task<string> TryFollowAsync(long number, CancellationToken stop)
+    private async Task<string> TryFollowAsync(long sourceId, CancellationToken stop)
     {
-        SourceProposer proposer = new(_consensus, number);
+        SourceProposer proposer = new(_consensus, sourceId);
         try
         {
             // Apply all earlier entries first, including those of previous leaders: they determine the offset to resume
             // at.
             if (!await AppliedAsync().ConfigureAwait(false)
                 || _context.SourceState.Source is not { StopReason: "" } source
-                || source.Number != number)
+                || source.SourceId != sourceId)
             {
                 return "this node is not the leader";
             }

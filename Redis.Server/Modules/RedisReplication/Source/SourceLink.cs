@@ -285,7 +285,7 @@ internal sealed class SourceLink : IDisposable
         ref bool isAckRequested)
     {
         CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
-        SourceCommandKind kind = SourceCommandClassifier.Of(args);
+        SourceCommandKind kind = SourceCommandClassifier.Classify(args);
         switch (kind)
         {
             case SourceCommandKind.Run when _context.Table.Lookup(args) is { } newer && newer.Since > _context.Version:
@@ -341,7 +341,7 @@ internal sealed class SourceLink : IDisposable
 
     private void Acknowledge()
     {
-        if (_context.SourceState.Source is { } source && source.Number == _source.Number)
+        if (_context.SourceState.Source is { } source && source.SourceId == _source.SourceId)
             Send("REPLCONF", "ACK", source.Offset.ToString(CultureInfo.InvariantCulture));
     }
 }

@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// Proposes, in order, the log entries (steps) that replicate one upstream Redis: the chunks of its RDB file, its
 /// commands, and changes of the link's state. There is backpressure on the bytes that are not yet applied.
 /// </summary>
-internal sealed class SourceProposer(IConsensus consensus, long source)
+internal sealed class SourceProposer(IConsensus consensus, long sourceId)
 {
     private const long MaxPendingBytes = 8 * 1024 * 1024;
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(5);
@@ -21,14 +21,14 @@ internal sealed class SourceProposer(IConsensus consensus, long source)
     /// <param name="step">The kind of step.</param>
     /// <param name="offset">The replication offset before the step.</param>
     /// <param name="bytes">Its data.</param>
-    /// <param name="applied">Called on the apply thread when the step's outcome is known.</param>
+    /// <param name="onOutcome">Called on the apply thread when the step's outcome is known.</param>
     /// <exception cref="IOException">This node is no longer the leader.</exception>
-    public async ValueTask AddAsync(SourceStep step, long offset, ReadOnlyMemory<byte> bytes, Action? applied = null)
+    public async ValueTask AddAsync(SourceStep step, long offset, ReadOnlyMemory<byte> bytes, Action? onOutcome = null)
     {
         await WaitUntilPendingAsync(MaxPendingBytes).ConfigureAwait(false);
-        byte[] payload = SourcePayload.Build(step, source, offset, bytes.Span);
+        byte[] payload = SourcePayload.Build(step, sourceId, offset, bytes.Span);
         AddPending(payload.Length);
-        while (!consensus.ProposeAsLeader(payload, fate => OnOutcome(fate, payload.Length, applied)))
+        while (!consensus.ProposeAsLeader(payload, fate => OnOutcome(fate, payload.Length, onOutcome)))
         {
             if (consensus.State.Role != Raft.Core.RaftRole.Leader)
             {
@@ -65,11 +65,11 @@ internal sealed class SourceProposer(IConsensus consensus, long source)
             throw NotLeaderError();
     }
 
-    private void OnOutcome(ProposalFate fate, int length, Action? applied)
+    private void OnOutcome(ProposalFate fate, int length, Action? onOutcome)
     {
         _hasFailed |= fate != ProposalFate.Committed;
         AddPending(-length);
-        applied?.Invoke();
+        onOutcome?.Invoke();
     }
 
     private void AddPending(int bytes)

@@ -23,7 +23,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         private set
         {
             context.IsReplica = value is not null;
-            bool hasChanged = _source?.Number != value?.Number || _source?.StopReason != value?.StopReason;
+            bool hasChanged = _source?.SourceId != value?.SourceId || _source?.StopReason != value?.StopReason;
             _source = value;
             if (hasChanged)
                 Changed?.Invoke();
@@ -61,7 +61,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     public void Apply(ReadOnlySpan<byte> payload)
     {
         (long number, long offset) = SourcePayload.PositionOf(payload);
-        if (_source is not { StopReason: "" } source || source.Number != number)
+        if (_source is not { StopReason: "" } source || source.SourceId != number)
             return; // the entry was proposed for a source that has since been abandoned
 
         ReadOnlySpan<byte> bytes = payload[SourcePayload.HeaderSize..];
@@ -105,7 +105,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         {
             string numbers = string.Create(
                 CultureInfo.InvariantCulture,
-                $"{source.Number} {source.Port} {source.Offset} {source.Database} {source.ReplicationId}");
+                $"{source.SourceId} {source.Port} {source.Offset} {source.Database} {source.ReplicationId}");
             extras.Add(Field, ByteText.Encode($"{numbers}\n{source.Host}\n{source.StopReason}"));
         }
     }

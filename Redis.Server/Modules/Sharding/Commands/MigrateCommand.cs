@@ -9,13 +9,13 @@ internal static class MigrateCommand
     private const int KeyAt = 3;
     private const int FirstOption = 6;
     private const int MaxLoginLength = 255;
-    private const KeyFlags Moved = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
+    private const KeyFlags MigratedKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
 
     public static Command Row { get; } = new LocalCommand(
         "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
         Run,
-        Keys.At(KeyAt, Moved), Keys.RangeAfterKeyword("KEYS", -2, -1, Moved | KeyFlags.Incomplete))
-    { IsForbiddenInMulti = true, ParsesKeys = ParseKeys };
+        Keys.At(KeyAt, MigratedKeyFlags), Keys.RangeAfterKeyword("KEYS", -2, -1, MigratedKeyFlags | KeyFlags.Incomplete))
+    { IsForbiddenInMulti = true, KeyParser = ParseKeys };
 
     /// <summary>
     /// Finds the key arguments: the single key, which is empty if KEYS is used, and the keys after KEYS.
@@ -27,10 +27,10 @@ internal static class MigrateCommand
             option += args.Is(option, "auth2"u8) ? 3 : args.Is(option, "auth"u8) ? 2 : 1;
 
         if (option + 1 >= args.Count || !args[KeyAt].IsEmpty)
-            keys.Add(new KeyPosition(KeyAt, Moved));
+            keys.Add(new KeyPosition(KeyAt, MigratedKeyFlags));
 
         for (int i = option + 1; i < args.Count; i++)
-            keys.Add(new KeyPosition(i, Moved));
+            keys.Add(new KeyPosition(i, MigratedKeyFlags));
 
         return true;
     }

@@ -55,10 +55,10 @@ internal static class ShardGroupCommand
 
         return (words[1].ToUpperInvariant(), words.Count) switch
         {
-            ("GET", _) => services.SlotQuestions.Answer(client, reply, answer => WriteGroup(services, answer)),
-            ("STATE", _) => services.SlotQuestions.Answer(client, reply, answer => WriteState(services, answer)),
+            ("GET", _) => services.SlotQueryBarrier.Answer(client, reply, answer => WriteGroup(services, answer)),
+            ("STATE", _) => services.SlotQueryBarrier.Answer(client, reply, answer => WriteState(services, answer)),
             ("TIME", _) =>
-                services.SlotQuestions.Answer(client, reply, answer => answer.Integer(services.Host.NextEntryTime)),
+                services.SlotQueryBarrier.Answer(client, reply, answer => answer.Integer(services.Host.NextEntryTime)),
             ("ADD", _) => Add(client, words, reply),
             ("REPLACE", _) => Replace(client, words, revision: null, after: 0, reply),
             ("REPLACEIF", _) => ReplaceIf(client, words, reply),
@@ -121,7 +121,7 @@ internal static class ShardGroupCommand
         reply.ArrayHeader(4);
         reply.Integer(state.Revision);
         WriteGroup(services, reply);
-        reply.Integer(state.Table?.Latest ?? 0);
+        reply.Integer(state.Table?.HighestSlotVersion ?? 0);
         reply.Integer(state.IsRestored ? 1 : 0);
     }
 

@@ -23,11 +23,11 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         (string id, int ranges, int nodes) = ("", 0, 0);
         error = words.Count - position < 3 ? ShardGroupCommand.WrongArity
             : (id = words[position]).Length != ShardGroup.IdLength
-                ? $"ERR shard group id must be 32 characters ({Name(position)})"
+                ? $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})"
             : !ConfigTokenizer.IsSingleWord(id)
-                ? $"ERR shard group id must have no spaces or control characters ({Name(position)})"
-            : !IsCount(words[position + 1], out ranges) ? $"ERR failed to parse number of slots ({Name(position + 1)})"
-            : !IsCount(words[position + 2], out nodes) ? $"ERR failed to parse number of nodes ({Name(position + 2)})"
+                ? $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})"
+            : !TryParseCount(words[position + 1], out ranges) ? $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})"
+            : !TryParseCount(words[position + 2], out nodes) ? $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})"
             : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3
                 ? ShardGroupCommand.WrongArity
             : "";
@@ -35,8 +35,8 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         List<SlotRange> slots = [];
         for (; ranges > 0 && error.Length == 0; ranges--, position += RangeLength)
         {
-            error = TryRange(out SlotRange range)
-                ? "" : $"ERR failed to parse slot range ({Name(position)}:{Name(position + RangeLength - 1)})";
+            error = TryParseRange(out SlotRange range)
+                ? "" : $"ERR failed to parse slot range ({ArgumentLabel(position)}:{ArgumentLabel(position + RangeLength - 1)})";
             slots.Add(range);
         }
 
@@ -44,11 +44,11 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         for (; nodes > 0 && error.Length == 0; nodes--, position += NodeLength)
         {
             error = words[position].Length != ShardGroup.NodeIdLength
-                ? $"ERR node id must be 40 characters ({Name(position)})"
+                ? $"ERR node id must be 40 characters ({ArgumentLabel(position)})"
                 : !ConfigTokenizer.IsSingleWord(words[position])
-                    ? $"ERR node id must have no spaces or control characters ({Name(position)})"
+                    ? $"ERR node id must have no spaces or control characters ({ArgumentLabel(position)})"
                 : !HostPort.TryParse(words[position + 1], out _, out _)
-                    ? $"ERR failed to parse node address ({Name(position + 1)})"
+                    ? $"ERR failed to parse node address ({ArgumentLabel(position + 1)})"
                 : "";
             members.Add(new ShardNode(words[position], words[position + 1]));
         }
@@ -56,17 +56,17 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         return error.Length == 0 ? new ShardGroup(id, slots, members) : null;
     }
 
-    private bool TryRange(out SlotRange range)
+    private bool TryParseRange(out SlotRange range)
     {
-        bool isRange = IsCount(words[position], out int first) & IsCount(words[position + 1], out int last)
-            & IsCount(words[position + 2], out int role) &
+        bool isRange = TryParseCount(words[position], out int first) & TryParseCount(words[position + 1], out int last)
+            & TryParseCount(words[position + 2], out int role) &
             long.TryParse(words[position + 3], NumberStyles.None, CultureInfo.InvariantCulture, out long session);
         range = new SlotRange(first, last, (SlotRole)(role <= (int)SlotRole.Migrating ? role : 0), session);
         return isRange && range.IsValid;
     }
 
-    private string Name(int word) => $"argv[{word - numberedFrom}]";
+    private string ArgumentLabel(int word) => $"argv[{word - numberedFrom}]";
 
-    private static bool IsCount(string text, out int count) =>
+    private static bool TryParseCount(string text, out int count) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out count);
 }

@@ -34,7 +34,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private long _sentChanges = -1;
     private long _sentMessages;
     private long _gossipedVersion = -1;
-    private MetadataPosition? _merged;
+    private MetadataPosition? _mergedPosition;
 
     public string Group => group;
 
@@ -166,7 +166,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         foreach (PublishedMessage message in batch)
             entry.Bytes(message.Channel).Bytes(message.Message);
 
-        return TellAsync(client, entry, () => _sentMessages = after + batch.Count);
+        return SendEntryAsync(client, entry, () => _sentMessages = after + batch.Count);
     }
 
     private Task OnDigest(RespReply reply, long refreshNumber)
@@ -198,7 +198,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
     private Task? SendTable(RespClient client, ShardTable table) =>
         services.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
-        : TellAsync(client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.With(table));
+        : SendEntryAsync(client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.With(table));
 
     private Task? Gossip(RespClient client)
     {
@@ -215,7 +215,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         }
 
         ShardWriter entry = new ShardWriter(ShardAction.Gossip).Text(_state.Table!.Own.Id).Number(latest).Items(items);
-        return TellAsync(client, entry,
+        return SendEntryAsync(client, entry,
             () => items.ForEach(item => Digest.Stamps[$"{(int)item.Kind}{item.Name}"] = item.Version));
     }
 
@@ -233,11 +233,11 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             if (own.Owner != table.Own.Id || (!table.Own.ServesSlots && table.Assigned > 0))
                 return null;
 
-            if (_merged != theirs && (Digest.ServesSlots || !Digest.IsGossiping))
+            if (_mergedPosition != theirs && (Digest.ServesSlots || !Digest.IsGossiping))
                 return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
         }
 
-        return TellAsync(client, _state.Coordination.SyncFor(Digest),
+        return SendEntryAsync(client, _state.Coordination.SyncFor(Digest),
             () => Digest = Digest with { Position = own, IsGossiping = false });
     }
 
@@ -246,11 +246,11 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         List<SharedItem> items = reply.IsError ? throw new IOException(reply.Text)
             : ShardReader.FromBase64(reply.Text, static (ref ShardReader reader) => reader.Items());
         ShardWriter entry = new ShardWriter(ShardAction.Merge).Text(group).Items(items);
-        if (await Proposals.RunAsync(entry, _ => _merged = theirs).ConfigureAwait(false) is { } failure)
+        if (await Proposals.RunAsync(entry, _ => _mergedPosition = theirs).ConfigureAwait(false) is { } failure)
             throw new IOException(failure);
     }
 
-    private Task TellAsync(RespClient client, ShardWriter entry, Action onCommitted)
+    private Task SendEntryAsync(RespClient client, ShardWriter entry, Action onCommitted)
     {
         using RespWriter request = new();
         request.ArrayHeader(3);

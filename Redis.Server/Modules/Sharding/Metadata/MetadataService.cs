@@ -39,7 +39,7 @@ internal sealed class MetadataService : IDisposable
     private bool IsOrderingSupported => _services.Context.Version >= GroupVersion.OrderedMetadata;
 
     /// <summary>The reply to a change that has been committed here, but not confirmed by the given groups.</summary>
-    public static string NotYetIn(string groups) =>
+    public static string UnconfirmedChangeError(string groups) =>
         $"ERR done in this shard group, but not yet in {groups}: it follows as soon as possible";
 
     /// <summary>Thread-safe.</summary>
@@ -89,7 +89,7 @@ internal sealed class MetadataService : IDisposable
                 if (missing is null)
                     writer.Raw(held);
                 else
-                    writer.Error(NotYetIn(missing));
+                    writer.Error(UnconfirmedChangeError(missing));
             });
         }
     }
@@ -150,7 +150,7 @@ internal sealed class MetadataService : IDisposable
         // With raft.external-sharding, groups do not exchange tables, and this group cannot check that its table is
         // current: the operator must resume a restored group.
         bool isExternal = _services.Options.Sharding.IsExternal;
-        if ((_state.IsRestored && !isExternal && HasHeardAll(table))
+        if ((_state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table))
             || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
         {
             // Let the group serve requests again. Release 0.2.0 has no Resume entry, and does so at any Table entry.
@@ -203,7 +203,7 @@ internal sealed class MetadataService : IDisposable
     /// Whether this restored group has caught up with every other group. A subset is not enough: a slot may have moved
     /// to any group since the snapshot, and the groups that answer may have been restored too.
     /// </summary>
-    private bool HasHeardAll(ShardTable table)
+    private bool HasCaughtUpWithAllGroups(ShardTable table)
     {
         return _messengers.All(peer => peer.Digest is { } theirs
             ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
@@ -243,12 +243,12 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>
-    /// Polls <paramref name="obstacle"/>, which describes what is still awaited. Completes with null once the function
+    /// Polls <paramref name="describePending"/>, which describes what is still awaited. Completes with null once the function
     /// returns null, or with its last description at the timeout.
     /// </summary>
-    private Task<string?> WaitAsync(TimeSpan timeout, Func<string?> obstacle)
+    private Task<string?> WaitAsync(TimeSpan timeout, Func<string?> describePending)
     {
-        Waiter waiter = new(obstacle, Platform.TickCount + (long)timeout.TotalMilliseconds);
+        Waiter waiter = new(describePending, Platform.TickCount + (long)timeout.TotalMilliseconds);
         _waiters.Add(waiter);
         _services.Host.ApplyLoop.Post(Reconcile);
         Array.ForEach(_messengers, messenger => messenger.Wake());
@@ -285,12 +285,12 @@ internal sealed class MetadataService : IDisposable
             added.Start();
     }
 
-    private sealed record Waiter(Func<string?> Obstacle, long Deadline)
+    private sealed record Waiter(Func<string?> DescribePending, long Deadline)
     {
         public Completion<string?> Result { get; } = new();
 
         public bool TryComplete() =>
-            Obstacle() is var obstacle && (obstacle is null || Platform.TickCount >= Deadline)
+            DescribePending() is var obstacle && (obstacle is null || Platform.TickCount >= Deadline)
                 && Result.TrySetResult(obstacle);
     }
 }

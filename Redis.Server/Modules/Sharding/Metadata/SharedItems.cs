@@ -7,18 +7,18 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="Name">The name of the user or library, or the SHA-1 of the script.</param>
 /// <param name="Version">The coordinator's version of its last change; in gossip, a <see cref="Stamp"/>.</param>
 /// <param name="Value">Its rules or code; null if it was deleted.</param>
-internal readonly record struct SharedItem(CommonKind Kind, string Name, long Version, byte[]? Value);
+internal readonly record struct SharedItem(SharedItemKind Kind, string Name, long Version, byte[]? Value);
 
 /// <summary>
 /// Records the last change of each user, library and script, and copies their values between groups. The record of a
 /// deleted user or library remains as a tombstone. Replicated state; apply thread only.
 /// </summary>
-internal sealed class SharedItems(CommandContext context, ShardState state) : ICommonItems, ISnapshotPart
+internal sealed class SharedItems(CommandContext context, ShardState state) : ISharedItemObserver, ISnapshotPart
 {
     private const string Field = "raft-common";
 
     // The stamp of a change that the coordinator has ordered. It is the maximum, so no gossiped or merged change wins.
-    private const long Ordered = long.MaxValue;
+    private const long OrderedStamp = long.MaxValue;
 
     // The key is the kind's digit followed by the name.
     private readonly SortedDictionary<string, Change> _changes = new(StringComparer.Ordinal);
@@ -33,17 +33,17 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 
     private Coordination Coordination => state.Coordination;
 
-    private IEnumerable<string> AllKeys => context.Users.Names.Select(name => KeyOf(CommonKind.User, name))
-        .Concat(Scripts.Libraries.All.Select(library => KeyOf(CommonKind.Library, library.Name)))
+    private IEnumerable<string> AllKeys => context.Users.Names.Select(name => KeyOf(SharedItemKind.User, name))
+        .Concat(Scripts.Libraries.All.Select(library => KeyOf(SharedItemKind.Library, library.Name)))
         .Concat(Scripts.Cache.PinnedDigests.Order(StringComparer.Ordinal)
-            .Select(name => KeyOf(CommonKind.Script, name)))
+            .Select(name => KeyOf(SharedItemKind.Script, name)))
         .Union(_changes.Keys);
 
-    public void Changed(CommonKind kind, string name)
+    public void OnItemChanged(SharedItemKind kind, string name)
     {
         string key = KeyOf(kind, name);
         if (Coordination.IsOrdered ? Coordination.AcceptsChanges
-            : state.HasOthers && Coordination.IsGossiping && (kind != CommonKind.Script || !_changes.ContainsKey(key)))
+            : state.HasOthers && Coordination.IsGossiping && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
         {
             Record(key, context.Now, repeats: Coordination.IsOrdered ? (state.Table?.Groups.Count ?? 1) - 1 : 0);
         }
@@ -77,7 +77,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
     /// clients send the same FUNCTION command to every group. The first copy changes all groups, and the other copies
     /// must still succeed instead of failing with "already exists" or "not found".
     /// </summary>
-    public bool IsDoneAlready(CommonKind kind, string name)
+    public bool TryConsumeExpectedRepeat(SharedItemKind kind, string name)
     {
         string key = KeyOf(kind, name);
         if (!_changes.TryGetValue(key, out Change change) || change.Repeats == 0)
@@ -110,7 +110,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
     /// All items, for the coordinator that this group joins. They lose every conflict with the coordinator's items,
     /// unless this group gossips and so has timestamps.
     /// </summary>
-    public List<SharedItem> Offer() => Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : 0);
+    public List<SharedItem> ExportForMerge() => Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : 0);
 
     /// <summary>The items whose stamps are later than the stamps in a gossiping group's digest.</summary>
     public List<SharedItem> GossipFor(GroupDigest theirs) => Export(
@@ -152,18 +152,18 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         foreach (string key in known.Except(items.Select(item => KeyOf(item.Kind, item.Name))).ToArray())
         {
             _changes.Remove(key);
-            if (KindOf(key) == CommonKind.User)
+            if (KindOf(key) == SharedItemKind.User)
                 context.Users.Forget(key[1..]);
             else
                 Scripts.Libraries.Delete(key[1..]);
         }
 
         foreach (SharedItem item in items)
-            _changes[KeyOf(item.Kind, item.Name)] = new Change(Ordered, item.Version, Repeats: 0);
+            _changes[KeyOf(item.Kind, item.Name)] = new Change(OrderedStamp, item.Version, Repeats: 0);
 
         // Old libraries are deleted first, because a function may have moved from one to another.
         items.RemoveAll(item => item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true);
-        foreach (SharedItem item in items.Where(item => item.Kind == CommonKind.Library))
+        foreach (SharedItem item in items.Where(item => item.Kind == SharedItemKind.Library))
             Scripts.Libraries.Delete(item.Name);
 
         return items.Aggregate("", (error, item) => Store(item) is { Length: > 0 } failure ? failure : error);
@@ -198,18 +198,18 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         });
     }
 
-    private static string KeyOf(CommonKind kind, string name) => (char)('0' + (int)kind) + name;
+    private static string KeyOf(SharedItemKind kind, string name) => (char)('0' + (int)kind) + name;
 
-    private static CommonKind KindOf(string key) => (CommonKind)(key[0] - '0');
+    private static SharedItemKind KindOf(string key) => (SharedItemKind)(key[0] - '0');
 
-    private static bool IsScript(string key) => KindOf(key) == CommonKind.Script;
+    private static bool IsScript(string key) => KindOf(key) == SharedItemKind.Script;
 
     private bool IsLater(string key, long stamp) => !_changes.TryGetValue(key, out Change known) || stamp > known.Stamp;
 
     private void Record(string key, long time, int repeats)
     {
         long? previous = _changes.TryGetValue(key, out Change known) ? known.Stamp : null;
-        long stamp = Coordination.IsOrdered ? Ordered : Stamp.FromClock(previous, time, state.Table!.Own.Id);
+        long stamp = Coordination.IsOrdered ? OrderedStamp : Stamp.FromClock(previous, time, state.Table!.Own.Id);
         Advance();
         _changes[key] = new Change(stamp, Latest, Math.Min(repeats, byte.MaxValue));
     }
@@ -224,11 +224,11 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
            select new SharedItem(KindOf(key), key[1..], versionOf(_changes.GetValueOrDefault(key)), value),
     ];
 
-    private byte[]? ValueOf(CommonKind kind, string name) => kind switch
+    private byte[]? ValueOf(SharedItemKind kind, string name) => kind switch
     {
-        CommonKind.User => context.Users.TryFind(name, out AclRights? rights) && rights is not null
+        SharedItemKind.User => context.Users.TryFind(name, out AclRights? rights) && rights is not null
             ? AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights)) : null,
-        CommonKind.Library => Scripts.Libraries.All.FirstOrDefault(library => library.Name == name)?.Code,
+        SharedItemKind.Library => Scripts.Libraries.All.FirstOrDefault(library => library.Name == name)?.Code,
         _ => Scripts.Cache.Find(name)?.Body,
     };
 
@@ -237,20 +237,20 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
         string error = "";
         switch (item.Kind)
         {
-            case CommonKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
+            case SharedItemKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
                 && Coordination.IsOrdered:
                 context.Users.Forget(item.Name); // a restored backup did not have it, and it cannot be deleted
                 break;
-            case CommonKind.User:
-                context.Users.Adopt(item.Name, item.Value is { } rules ? AclText.Of(rules) : null);
+            case SharedItemKind.User:
+                context.Users.Adopt(item.Name, item.Value is { } rules ? AclText.Decode(rules) : null);
                 break;
-            case CommonKind.Library when item.Value is null:
+            case SharedItemKind.Library when item.Value is null:
                 Scripts.Libraries.Delete(item.Name);
                 break;
-            case CommonKind.Library:
+            case SharedItemKind.Library:
                 error = LoadLibrary(item);
                 break;
-            case CommonKind.Script when item.Value is { } text
+            case SharedItemKind.Script when item.Value is { } text
                 && ScriptHeader.TryRead(text, out ScriptHeader header, out error):
                 Scripts.Cache.Pin(new CachedScript(item.Name, text, header));
                 break;
@@ -270,10 +270,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
             if (rival is null || context.Version < GroupVersion.ShardAgreement)
                 return error;
 
-            long stamp = _changes.GetValueOrDefault(KeyOf(CommonKind.Library, rival)).Stamp;
+            long stamp = _changes.GetValueOrDefault(KeyOf(SharedItemKind.Library, rival)).Stamp;
             string loser = stamp < item.Version ? rival : item.Name;
             Scripts.Libraries.Delete(loser);
-            _changes[KeyOf(CommonKind.Library, loser)] = new Change(Math.Min(stamp, item.Version) + 1, 0, Repeats: 1);
+            _changes[KeyOf(SharedItemKind.Library, loser)] = new Change(Math.Min(stamp, item.Version) + 1, 0, Repeats: 1);
             if (loser == item.Name)
                 break;
         }
@@ -283,6 +283,6 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IC
 
     /// <param name="Stamp">Decides conflicts in gossip, and when a group joins.</param>
     /// <param name="Version">The value of <see cref="Latest"/> after the change; 0 for a gossiped one.</param>
-    /// <param name="Repeats">How many identical commands may still succeed (<see cref="IsDoneAlready"/>).</param>
+    /// <param name="Repeats">How many identical commands may still succeed (<see cref="TryConsumeExpectedRepeat"/>).</param>
     private readonly record struct Change(long Stamp, long Version, int Repeats);
 }

@@ -24,7 +24,7 @@ internal sealed class ChunkCommands(CommandContext context)
 
                 CommandArgs args = _parser.Args(commands[..length]);
                 if (context.Table.Lookup(args) is not { Handler: not null, IsWrite: true } command
-                    || !command.Accepts(args.Count) || !IsAbout(key, command, args))
+                    || !command.Accepts(args.Count) || !HasOnlyKey(key, command, args))
                 {
                     return false;
                 }
@@ -47,7 +47,7 @@ internal sealed class ChunkCommands(CommandContext context)
         }
     }
 
-    private bool IsAbout(ReadOnlySpan<byte> key, Command command, CommandArgs args)
+    private bool HasOnlyKey(ReadOnlySpan<byte> key, Command command, CommandArgs args)
     {
         _found.Clear();
         return KeyFinder.TryFind(command, args, _found) && _found.Count == 1

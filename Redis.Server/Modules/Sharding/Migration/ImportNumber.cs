@@ -9,10 +9,10 @@ namespace Redis.Server.Modules.Sharding;
 /// The source group's log entry that locked the keys or began the copy. Its index is 0 if an operator sent RAFT.IMPORT
 /// with only a term.
 /// </param>
-/// <param name="Part">
+/// <param name="Chunk">
 /// The chunk number, from 1, if a large value is sent in chunks; 0 if the import holds complete values.
 /// </param>
-internal readonly record struct ImportNumber(EntryId Lock, int Part)
+internal readonly record struct ImportNumber(EntryId Lock, int Chunk)
 {
-    public bool IsBefore(ImportNumber other) => Lock < other.Lock || (Lock == other.Lock && Part < other.Part);
+    public bool IsBefore(ImportNumber other) => Lock < other.Lock || (Lock == other.Lock && Chunk < other.Chunk);
 }

@@ -34,7 +34,7 @@ internal static class ImportRequest
     public static byte[] BuildChunk(ShardState state, ImportNumber number, byte[] key, byte[] commands)
     {
         using RespWriter request = Begin(state, key, 1,
-            string.Create(CultureInfo.InvariantCulture, $"{number.Lock.Term}:{number.Lock.Index}:{number.Part}"));
+            string.Create(CultureInfo.InvariantCulture, $"{number.Lock.Term}:{number.Lock.Index}:{number.Chunk}"));
         request.BulkString(key);
         request.BulkString(commands);
         return request.Written.ToArray();
@@ -49,7 +49,7 @@ internal static class ImportRequest
             : !TryParseNumber(args[1], out number) ? "ERR failed to parse raft term"
             : !Numbers.TryParseInteger(args[2], out session) || session < 0
                 ? "ERR failed to parse import migration session key"
-            : number.Part > 0 && args.Count != FirstKey + 2 ? "ERR a part can hold one key only"
+            : number.Chunk > 0 && args.Count != FirstKey + 2 ? "ERR a part can hold one key only"
             : "";
         if (error.Length > 0)
             return null;

@@ -37,7 +37,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         ImportNumber number = reader.Import();
         long session = reader.Number();
         int count = reader.Count();
-        if (number.Part > 0)
+        if (number.Chunk > 0)
             return ApplyChunk(number, session, reader.Bytes(), reader.Bytes());
 
         List<ImportedKey> keys = [];

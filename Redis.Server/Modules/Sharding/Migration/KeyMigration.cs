@@ -23,7 +23,7 @@ internal readonly record struct KeyBatch(List<byte[]> Keys, bool IsLarge);
 /// </para>
 /// </remarks>
 internal sealed class KeyMigration(
-    IApplyLoop application, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
+    IApplyLoop applyLoop, NodeClient nodeClient, ShardProposals proposals, ShardState state, Keyspace keyspace,
     GroupClocks clocks, ServerOptions options, ILogger logger)
 {
     public const string BusyError = "ERR RedisRaft only supports one concurrent migration currently";
@@ -177,9 +177,9 @@ internal sealed class KeyMigration(
             bool isBroken = false;
             for (int part = 1; !isReady; part++)
             {
-                await application.RunAsync(() =>
+                await applyLoop.RunAsync(() =>
                     (chunk, isBroken, isReady) =
-                        (copy.Next(), copy.IsBroken, copy.IsWhole && copy.Changes == 0)).ConfigureAwait(false);
+                        (copy.Next(), copy.IsBroken, copy.HasReturnedAllChunks && copy.PendingCommandCount == 0)).ConfigureAwait(false);
                 if (isBroken)
                     return null;
 
@@ -202,7 +202,7 @@ internal sealed class KeyMigration(
         }
         finally
         {
-            application.Post(copy.Dispose);
+            applyLoop.Post(copy.Dispose);
         }
 
         void Begin(EntryId entry)

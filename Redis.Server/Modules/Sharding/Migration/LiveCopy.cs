@@ -32,10 +32,10 @@ internal sealed class LiveCopy : IDisposable
     public bool IsBroken { get; private set; }
 
     /// <summary>Whether all chunks of the original value have been returned.</summary>
-    public bool IsWhole { get; private set; }
+    public bool HasReturnedAllChunks { get; private set; }
 
     /// <summary>The number of queued write commands that <see cref="Next"/> has not returned yet.</summary>
-    public int Changes => _changes.Count;
+    public int PendingCommandCount => _changes.Count;
 
     /// <summary>Begins with the current value. Returns null if it cannot be split into chunks.</summary>
     public static LiveCopy? TryBegin(CommandContext context, byte[] key)
@@ -55,8 +55,8 @@ internal sealed class LiveCopy : IDisposable
     public byte[] Next()
     {
         _output.Clear();
-        IsWhole = IsWhole || !_chunks!.MoveNext();
-        while (IsWhole && _output.Length < ValueCommands.PieceBytes && _changes.TryDequeue(out byte[]? change))
+        HasReturnedAllChunks = HasReturnedAllChunks || !_chunks!.MoveNext();
+        while (HasReturnedAllChunks && _output.Length < ValueCommands.PieceBytes && _changes.TryDequeue(out byte[]? change))
         {
             _output.Raw(change);
             _backlogBytes -= change.Length;
@@ -101,7 +101,7 @@ internal sealed class LiveCopy : IDisposable
         while (!commands.IsEmpty && !IsBroken)
         {
             _parser.Parse(commands, out int length);
-            namesKey |= Take(_parser.Args(commands[..length]));
+            namesKey |= QueueIfNamesKey(_parser.Args(commands[..length]));
             commands = commands[length..];
         }
 
@@ -115,7 +115,7 @@ internal sealed class LiveCopy : IDisposable
     }
 
     /// <summary>Queues a command if it names the key, and returns whether it does.</summary>
-    private bool Take(CommandArgs args)
+    private bool QueueIfNamesKey(CommandArgs args)
     {
         _found.Clear();
         if (_context.Table.Lookup(args) is not { } command || !KeyFinder.TryFind(command, args, _found))
@@ -133,7 +133,7 @@ internal sealed class LiveCopy : IDisposable
         // then expire early, and the next replayed command would recreate it. Commands that only set the expiry time
         // are not queued, because Last sends the final expiry time.
         bool setsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
-        IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ChangesPart) && !setsExpiry);
+        IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry);
         if (!setsExpiry)
         {
             _changes.Enqueue(args.Frame.ToArray());

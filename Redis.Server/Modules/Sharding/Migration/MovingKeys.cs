@@ -24,7 +24,7 @@ internal sealed class MovingKeys
     /// <summary>The number of locked keys.</summary>
     public int Locked { get; private set; }
 
-    public IEnumerable<byte[]> Names => Enumerable.Range(0, _keys.Count).Select(_keys.KeyArrayAt);
+    public IEnumerable<byte[]> Keys => Enumerable.Range(0, _keys.Count).Select(_keys.KeyArrayAt);
 
     public bool IsLocked(ReadOnlySpan<byte> key) =>
         Locked > 0 && _keys.IndexOf(key) is >= 0 and int index && _keys.ValueAt(index).IsLocked;
@@ -77,7 +77,7 @@ internal sealed class MovingKeys
     /// <summary>Forgets the keys of slots that are no longer migrating.</summary>
     public void RetainMigrating(ShardTable table)
     {
-        foreach (byte[] key in Names.Where(key => table.PlaceOf(KeySlot.Of(key)) != SlotPlace.Migrating).ToArray())
+        foreach (byte[] key in Keys.Where(key => table.PlaceOf(KeySlot.Of(key)) != SlotPlace.Migrating).ToArray())
             Remove(key);
     }
 

@@ -23,7 +23,7 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int Fi
         {
             // The target may have a copy of a key that has since been deleted here. Such keys are listed too, because
             // migrating them deletes the copy.
-            _found.AddRange(state.Moving.Names.Where(key => Includes(KeySlot.Of(key)) && keyspace.Peek(key).IsNone));
+            _found.AddRange(state.Moving.Keys.Where(key => Includes(KeySlot.Of(key)) && keyspace.Peek(key).IsNone));
         }
 
         if (keyspace.Slots is not { } index || cursor is > 0 and < 1L << SlotShift)

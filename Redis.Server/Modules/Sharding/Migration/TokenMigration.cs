@@ -35,7 +35,7 @@ internal sealed class TokenMigration(ClientServices services)
     {
         while (!block.IsEmpty)
         {
-            StoredReply answer = StoredReplies.First(block);
+            StoredReply answer = StoredReplies.ReadFirst(block);
             foreach ((int first, int last) in slots)
             {
                 if (answer.Slot >= first && answer.Slot <= last)
@@ -59,7 +59,7 @@ internal sealed class TokenMigration(ClientServices services)
         StoredReplies.ChangeExpiry(batch.GetBuffer().AsSpan(0, (int)batch.Length), until => shift.Apply(until));
         using RespWriter request = new();
         request.ArrayHeader(2);
-        request.BulkString(ImportRepliesCommand.Row.OwnName);
+        request.BulkString(ImportRepliesCommand.Row.TopLevelName);
         request.BulkString(batch.GetBuffer().AsSpan(0, (int)batch.Length));
         batch.SetLength(0);
         ImportOutcome outcome =

@@ -18,13 +18,13 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     public bool IsRemote => Link is not null;
 
-    public bool GoesAlone { get; private set; }
+    public bool MustDrainAfter { get; private set; }
 
-    public bool IsCrossing { get; private set; }
+    public bool IsCrossShard { get; private set; }
 
     public bool TryEnter(CommandArgs args, bool isIdle)
     {
-        GoesAlone = false;
+        MustDrainAfter = false;
         Command? command = client.Commands.Lookup(args);
         bool isExec = command is not null && TransactionControl.IsExec(command);
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
@@ -55,7 +55,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         {
             // The owners of this slot and of the watched slot are both looked up in the current table. If the slot has
             // moved since the WATCH, its new owner aborts the EXEC, because that group has not seen the WATCH.
-            IsCrossing = slot is not null && group != GroupOf(_watched, table);
+            IsCrossShard = slot is not null && group != GroupOf(_watched, table);
             if (isExec && client.Requests.Routing.WatchedAt is { } watchedAt)
             {
                 link = watchedAt; // the WATCH was redirected there
@@ -64,7 +64,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         }
         else if (watches)
         {
-            IsCrossing = false;
+            IsCrossShard = false;
             _watched = slot;
             client.Requests.Routing.WatchedAt = null;
         }
@@ -72,7 +72,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (!isIdle && (isMoving || link != Link || table != _table))
             return false;
 
-        (Link, GoesAlone, _table) = (link, isMoving, table);
+        (Link, MustDrainAfter, _table) = (link, isMoving, table);
         client.IsAsking |= asks;
         return true;
     }

@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Relays clients' requests to the leaders of other groups, over one connection for each group. Thread-safe.
 /// </summary>
 internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity, ServerOptions options,
-    ShardState shards, IApplyLoop application, ProxyCounters counters, ILogger logger) : IDisposable
+    ShardState shards, IApplyLoop applyLoop, ProxyCounters counters, ILogger logger) : IDisposable
 {
     // Clients are not read from while more bytes than this wait to be sent to a group.
     private const int MaxWaitingBytes = 32 * 1024 * 1024;
@@ -19,7 +19,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     private volatile ProxyLink[] _links = [];
 
     /// <summary>Whether requests are routed to the groups that own their keys.</summary>
-    public bool IsOn => shards.Table is not null && options.Raft.FollowerProxy;
+    public bool IsEnabled => shards.Table is not null && options.Raft.FollowerProxy;
 
     /// <summary>The link to a group's leader, or to the given address. Null if no node of the group is known.</summary>
     public ProxyLink? LinkTo(ShardGroup group, string? address = null)
@@ -58,7 +58,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
             {
                 ClientRequest request = stream[number];
                 if (request.State == RequestState.Relayed)
-                    _candidates.Add(ProxyCandidate.Of(stream, request));
+                    _candidates.Add(ProxyCandidate.Create(stream, request));
 
                 stream.Publish(request);
             }
@@ -69,9 +69,9 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
 
         link.Flush();
         if (hasReady)
-            application.Add(Work.Advance(stream));
+            applyLoop.Add(Work.Advance(stream));
 
-        application.Signal();
+        applyLoop.Signal();
     }
 
     /// <summary>Backpressure: completes when all links can take more requests.</summary>
@@ -79,8 +79,8 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     {
         foreach (ProxyLink link in _links)
         {
-            if (link.Waiting > MaxWaitingBytes)
-                return link.EmptiedAsync();
+            if (link.QueuedBytes > MaxWaitingBytes)
+                return link.WaitUntilEmptyAsync();
         }
 
         return Task.CompletedTask;
@@ -120,7 +120,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     public void OnReply(ProxyLink link, ReadOnlySpan<byte> refusal)
     {
         // Keep the link after TRYAGAIN: a leader that is transferring leadership is the first to know its successor.
-        if (!SlotRefusal.IsOne(refusal) || refusal.StartsWith("-TRYAGAIN"u8))
+        if (!SlotRefusal.IsRetryable(refusal) || refusal.StartsWith("-TRYAGAIN"u8))
             return;
 
         string? address = SlotRefusal.AddressIn(refusal);
@@ -164,7 +164,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
         Raft.Core.Member leader = new(PeerHandshake.OtherGroup, IsVoter: true, address);
         Task<Transport> dialing = dialer.DialAsync(
             () => identity() with { ClusterId = groupId, NodeId = PeerHandshake.OtherGroup }, leader);
-        ProxyLink link = new(leader, dialing, application, counters, this, logger);
+        ProxyLink link = new(leader, dialing, applyLoop, counters, this, logger);
         _links = [.. _links, link];
         return link;
     }

@@ -64,7 +64,7 @@ internal sealed class ProxiedClient : IRequester
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {
         if (!Requests.StopsAtRefusal && WaitCommands.Rows.Contains(command))
-            reply.Raw(ProxyInlet.NoWait);
+            reply.Raw(ProxyInlet.WaitUnsupportedReply);
         else
             reply.Null();
     }

@@ -13,7 +13,7 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class ProxyInlet(Transport transport, int from, ClientServices services) : IPeerReceiver
 {
     /// <summary>The reply to WAIT and WAITAOF, which only a follower of release 0.2.0 relays.</summary>
-    public static readonly byte[] NoWait =
+    public static readonly byte[] WaitUnsupportedReply =
         "-ERR the leader does not take WAIT from a follower of release 0.2.0: send it to the leader\r\n"u8.ToArray();
 
     private readonly CrossGroupRequests? _crossGroup =
@@ -71,7 +71,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
 
         client.Identify(user, version);
-        client.Requests.UserHeader = _userHeaders.OfProxied(user);
+        client.Requests.UserHeader = _userHeaders.ForForwardedRequest(user);
         byte[]? refusal = _unverifiedLogins.Count > 0 ? RefusalOf(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
@@ -110,7 +110,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     {
         if ((request.Traits & ProxyTraits.AsksLeader) != 0)
         {
-            stream.Stage(RequestKind.Reply, null, NoWait);
+            stream.Stage(RequestKind.Reply, null, WaitUnsupportedReply);
             return;
         }
 

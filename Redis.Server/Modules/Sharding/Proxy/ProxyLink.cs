@@ -19,7 +19,7 @@ internal sealed class ProxyLink : IPeerReceiver
     private static long _lastSession = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
 
     private readonly Lock _lock = new();
-    private readonly IApplyLoop _application;
+    private readonly IApplyLoop _applyLoop;
     private readonly ProxyCounters _counters;
     private readonly GroupProxy _owner;
     private readonly PendingConnection _transport;
@@ -30,11 +30,11 @@ internal sealed class ProxyLink : IPeerReceiver
     private bool _isBroken;
     private long _closeAt = long.MaxValue;
 
-    public ProxyLink(Raft.Core.Member leader, Task<Transport> dialled, IApplyLoop application, ProxyCounters counters,
+    public ProxyLink(Raft.Core.Member leader, Task<Transport> dialled, IApplyLoop applyLoop, ProxyCounters counters,
         GroupProxy owner, ILogger logger)
     {
         Leader = leader;
-        _application = application;
+        _applyLoop = applyLoop;
         _counters = counters;
         _owner = owner;
         _transport = new PendingConnection(dialled);
@@ -47,9 +47,9 @@ internal sealed class ProxyLink : IPeerReceiver
     public bool IsBroken => Volatile.Read(ref _isBroken);
 
     /// <summary>The bytes that wait to be sent.</summary>
-    public long Waiting => _output.QueuedBytes;
+    public long QueuedBytes => _output.QueuedBytes;
 
-    public Task EmptiedAsync() => _output.WaitUntilEmptyAsync();
+    public Task WaitUntilEmptyAsync() => _output.WaitUntilEmptyAsync();
 
     public void Flush() => _output.Flush();
 
@@ -64,7 +64,7 @@ internal sealed class ProxyLink : IPeerReceiver
                 foreach (ref readonly ProxyCandidate candidate in candidates)
                 {
                     _counters.OnSendFailed();
-                    _application.Add(Work.Resolve(stream, candidate.InStream, NotProxied));
+                    _applyLoop.Add(Work.Resolve(stream, candidate.StreamNumber, NotProxied));
                 }
 
                 return;
@@ -78,13 +78,13 @@ internal sealed class ProxyLink : IPeerReceiver
                 if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasUnconfirmedWatch))
                 {
                     _counters.OnReplied();
-                    _application.Add(Work.Resolve(stream, candidate.InStream, stream.NullReply));
+                    _applyLoop.Add(Work.Resolve(stream, candidate.StreamNumber, stream.NullReply));
                     continue;
                 }
 
                 ProxyTraits traits = candidate.Traits |
                     (candidate.Watching is { } watching ? session.Watch(watching) : ProxyTraits.None);
-                session.Ask(candidate.InStream, candidate.MayWait);
+                session.AddCall(candidate.StreamNumber, candidate.MayWait);
                 _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
             }
 
@@ -153,7 +153,7 @@ internal sealed class ProxyLink : IPeerReceiver
         if (isOver)
             Close();
 
-        _application.Signal();
+        _applyLoop.Signal();
         return !isOver;
     }
 
@@ -179,21 +179,21 @@ internal sealed class ProxyLink : IPeerReceiver
                 return; // the session has timed out
 
             // A reply out of order is a bug at the other end, and must not reach a client.
-            if (!session.Calls.TryPeek(out ProxiedCall call) || call.InSession != number)
+            if (!session.Calls.TryPeek(out ProxiedCall call) || call.SessionNumber != number)
             {
                 throw new FormatException(
-                    $"A reply to request {number} of a session where {call.InSession} is the oldest.");
+                    $"A reply to request {number} of a session where {call.SessionNumber} is the oldest.");
             }
 
             session.Calls.Dequeue();
             _counters.OnReplied();
-            _application.Add(
-                Work.Resolve(session.Stream, call.InStream, scratch.MayKeepFrame ? reply : reply.ToArray()));
-            session.IsOver |= SlotRefusal.IsOfNode(reply.Span);
+            _applyLoop.Add(
+                Work.Resolve(session.Stream, call.StreamNumber, scratch.MayKeepFrame ? reply : reply.ToArray()));
+            session.IsRefused |= SlotRefusal.AppliesToWholeNode(reply.Span);
             ForgetIfDone(session);
         }
 
-        _application.Signal();
+        _applyLoop.Signal();
     }
 
     void IPeerReceiver.Disconnected(int from)
@@ -201,7 +201,7 @@ internal sealed class ProxyLink : IPeerReceiver
         Break();
         _owner.OnEnded(this);
         _output.Close();
-        _application.Signal();
+        _applyLoop.Signal();
     }
 
     private ProxySession SessionOf(RequestStream stream)
@@ -226,7 +226,7 @@ internal sealed class ProxyLink : IPeerReceiver
             foreach (ProxySession session in _byId.Values)
             {
                 if (isInDoubt && session.Calls.Count > 0)
-                    _application.Add(Work.Run(session.Stream.Client.OnGroupUnreachable));
+                    _applyLoop.Add(Work.Run(session.Stream.Client.OnGroupUnreachable));
 
                 FailAll(session, reply);
             }
@@ -245,7 +245,7 @@ internal sealed class ProxyLink : IPeerReceiver
             else
                 _counters.OnReplyLost();
 
-            _application.Add(Work.Resolve(session.Stream, call.InStream, reply));
+            _applyLoop.Add(Work.Resolve(session.Stream, call.StreamNumber, reply));
         }
     }
 
@@ -254,7 +254,7 @@ internal sealed class ProxyLink : IPeerReceiver
         if (session.Calls.Count > 0)
             return;
 
-        if (session.IsOver)
+        if (session.IsRefused)
         {
             ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
             Forget(session);

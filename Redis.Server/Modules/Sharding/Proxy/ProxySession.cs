@@ -5,14 +5,14 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>A request that is about to be relayed.</summary>
 /// <param name="Traits">How the leader must treat it.</param>
 /// <param name="Bytes">A command's frame, or a transaction's payload.</param>
-/// <param name="InStream">Its number in the client's stream.</param>
+/// <param name="StreamNumber">Its number in the client's stream.</param>
 /// <param name="MayWait">Whether it may block, so that its reply has no timeout.</param>
 /// <param name="Watching">For WATCH, the set of watched keys to which the command adds.</param>
 /// <param name="Watched">For EXEC, the set of watched keys on which the transaction depends.</param>
 internal readonly record struct ProxyCandidate(
-    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long InStream, bool MayWait, WatchSet? Watching, WatchSet? Watched)
+    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long StreamNumber, bool MayWait, WatchSet? Watching, WatchSet? Watched)
 {
-    public static ProxyCandidate Of(RequestStream stream, ClientRequest request)
+    public static ProxyCandidate Create(RequestStream stream, ClientRequest request)
     {
         ProxyTraits traits = request.Kind == RequestKind.Write ? ProxyTraits.Writes : ProxyTraits.None;
         return new ProxyCandidate(
@@ -29,7 +29,7 @@ internal readonly record struct ProxyCandidate(
 /// A relayed request in flight: its numbers in the session and in the client's stream, and the tick count when it was
 /// sent.
 /// </summary>
-internal readonly record struct ProxiedCall(long InSession, long InStream, long SentAt, bool MayWait);
+internal readonly record struct ProxiedCall(long SessionNumber, long StreamNumber, long SentAt, bool MayWait);
 
 /// <summary>
 /// One client's requests on one link. A session ends with its link and its id is never reused, so a late reply cannot
@@ -52,7 +52,7 @@ internal sealed class ProxySession(long id, RequestStream stream)
     /// Set once the leader has refused a request. The leader then refuses all later requests of this session, so
     /// retries use a new session.
     /// </summary>
-    public bool IsOver { get; set; }
+    public bool IsRefused { get; set; }
 
     /// <summary>Whether the login or its permissions have changed since they were last sent.</summary>
     public bool HasNewLogin(ClientLogin login)
@@ -85,6 +85,6 @@ internal sealed class ProxySession(long id, RequestStream stream)
         return watched;
     }
 
-    public void Ask(long inStream, bool mayWait) =>
+    public void AddCall(long inStream, bool mayWait) =>
         Calls.Enqueue(new ProxiedCall(++_sent, inStream, Platform.TickCount, mayWait));
 }

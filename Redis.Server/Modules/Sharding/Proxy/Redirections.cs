@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Sharding;
 /// off. A request is retried only when all earlier ones are answered. Apply thread only.
 /// </summary>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
-    IApplyLoop application, Func<string?> ownLeader)
+    IApplyLoop applyLoop, Func<string?> ownLeader)
 {
     // After this many redirects in a row, the groups' tables disagree, and retries back off.
     private const int ImmediateHops = 3;
@@ -23,7 +23,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// <inheritdoc cref="IShardRouter.TryRedirect"/>
     public bool TryFollow(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload)
     {
-        if (stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsOne(refusal) || stream.Head is not { } head)
+        if (stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsRetryable(refusal) || stream.Head is not { } head)
             return false;
 
         RoutingState routing = stream.Routing;
@@ -31,7 +31,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         bool isForCoordinator = earlier?.IsForCoordinator ?? refusal.SequenceEqual(NoCoordinator);
 
         // A transaction and all its watched keys must be in one group.
-        if (isForCoordinator ? head.Watches is not null : !proxy.IsOn || (IsWatch(head) && !routing.IsFirstWatch))
+        if (isForCoordinator ? head.Watches is not null : !proxy.IsEnabled || (IsWatch(head) && !routing.IsFirstWatch))
             return false;
 
         TimeSpan timeout = isForCoordinator
@@ -61,7 +61,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         {
             state.Delay = Math.Clamp(2 * state.Delay, MinDelayMilliseconds, MaxDelayMilliseconds);
             Platform.Delay(TimeSpan.FromMilliseconds(state.Delay)).ConfigureAwait(false).GetAwaiter()
-                .OnCompleted(() => application.Post(() => Send(stream, state, isAsk ? address : null)));
+                .OnCompleted(() => applyLoop.Post(() => Send(stream, state, isAsk ? address : null)));
         }
 
         return true;
@@ -109,7 +109,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
     private void Refuse(RequestStream stream, byte[] reply)
     {
-        application.Add(Work.Resolve(stream, stream.LastAnswered + 1, reply));
-        application.Signal();
+        applyLoop.Add(Work.Resolve(stream, stream.LastAnswered + 1, reply));
+        applyLoop.Signal();
     }
 }

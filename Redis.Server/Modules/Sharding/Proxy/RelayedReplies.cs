@@ -21,8 +21,8 @@ internal sealed class RelayedReplies(CommandContext context)
         if (stream.HasInputEnded && request.MayBlock && remote.SequenceEqual(stream.NullReply))
             stream.HasLeftWhileBlocked = true;
 
-        if (request.Command is null && stream.LocalParts is { } local)
-            WriteTransaction(stream, local.Parts, remote, reply);
+        if (request.Command is null && stream.LocalCommands is { } local)
+            WriteTransaction(stream, local.Commands, remote, reply);
         else
             reply.Raw(remote);
 
@@ -48,7 +48,7 @@ internal sealed class RelayedReplies(CommandContext context)
         int next = 0;
         for (int position = 0; position < items; position++)
         {
-            int length = ReplyLength.Of(remote);
+            int length = ReplyLength.Measure(remote);
             bool isLocal = next < parts.Count && parts[next].Position == position;
             QueuedLocalCommand part = isLocal ? parts[next++] : default;
             if (isLocal && (part.Command.Handler is null || remote[0] == '+'))
@@ -71,7 +71,7 @@ internal sealed class RelayedReplies(CommandContext context)
     /// </summary>
     private void InvalidateReads(TrackingSession session, ReadOnlySpan<byte> payload)
     {
-        session.IsCachingGiven = false; // CLIENT CACHING applied to this request, so the next one must not inherit it
+        session.HasCachingCommand = false; // CLIENT CACHING applied to this request, so the next one must not inherit it
         _commands.ForEach(payload, (command, args) =>
         {
             if (command is ScriptCommand || (command.Has(CommandFlags.ReadOnly) && !command.Has(CommandFlags.PubSub)))

@@ -32,7 +32,7 @@ internal sealed class GroupLink : IDisposable
         Group = known;
         _leader = new LeaderLink(access, [.. known.Nodes.Select(node => node.Address)])
         {
-            Patience = mayBeGone ? UnreachableTimeout : LeaderTimeout
+            RetryTimeout = mayBeGone ? UnreachableTimeout : LeaderTimeout
         };
         try
         {
@@ -43,7 +43,7 @@ internal sealed class GroupLink : IDisposable
             IsGone = true;
         }
 
-        _leader.Patience = LeaderTimeout;
+        _leader.RetryTimeout = LeaderTimeout;
     }
 
     /// <summary>Whether the group is unreachable.</summary>
@@ -53,7 +53,7 @@ internal sealed class GroupLink : IDisposable
     public bool IsRestored { get; private set; }
 
     /// <summary>The highest slot version that the group knows; 0 for release 0.1.0.</summary>
-    public long Latest { get; private set; }
+    public long HighestSlotVersion { get; private set; }
 
     public ShardGroup Group { get; private set; }
 
@@ -123,7 +123,7 @@ internal sealed class GroupLink : IDisposable
         }
 
         Revision = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
-        Latest = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
+        HighestSlotVersion = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
         IsRestored = reply.Items is [_, _, _, { Text: "1" }, ..];
         Group = ShardGroup.Parse(reply.Items[1])
             ?? throw new IOException($"{_leader.Address} does not answer with a shard group: {reply}");
@@ -145,7 +145,7 @@ internal sealed class GroupLink : IDisposable
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            string revision = Latest == 0 ? $"{Revision}" : $"{Revision}/{after}";
+            string revision = HighestSlotVersion == 0 ? $"{Revision}" : $"{Revision}/{after}";
             RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]);
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
@@ -203,7 +203,7 @@ internal sealed class GroupLink : IDisposable
     /// <summary>The other groups in its table, with the slots that they serve.</summary>
     private IEnumerable<ShardGroup> Others() => MappedGroup.Parse(Call("CLUSTER", "NODES").Text, out _)
         .Where(group => group.Id != Group.Id)
-        .Select(group => group.With(SlotText.Ranges(group.Slots, SlotRole.Stable)));
+        .Select(group => group.With(SlotText.ParseRanges(group.Slots, SlotRole.Stable)));
 
     /// <summary>
     /// Polls until the group has the old or the wanted slots. In between it may briefly have another group's older

@@ -103,7 +103,7 @@ internal sealed class Reshard
             _output.WriteLine($"{unfinished.Slots.Count} slots were migrating from {Name(unfinished.From)} to "
                 + $"{Name(unfinished.To)}{(_arguments.Reverts ? ": they go back" : "")}");
             if (_arguments.IsDryRun)
-                _plan.End(_arguments.Reverts ? unfinished.Back : unfinished);
+                _plan.End(_arguments.Reverts ? unfinished.Reversed : unfinished);
             else
                 Move(_arguments.Reverts ? Revert(unfinished) : unfinished);
         }
@@ -111,7 +111,7 @@ internal sealed class Reshard
         if (!_arguments.Reverts)
         {
             IReadOnlyList<SlotBatch> batches = _arguments.Slots.Count > 0
-                ? _plan.Give(_arguments.Slots, Find(_arguments.To)) : _plan.Spread(Weights());
+                ? _plan.PlanMove(_arguments.Slots, Find(_arguments.To)) : _plan.PlanRebalance(Weights());
             foreach (IGrouping<(int From, int To), SlotBatch> route in batches.GroupBy(batch => (batch.From, batch.To)))
             {
                 int count = route.Sum(batch => batch.Slots.Count);
@@ -159,7 +159,7 @@ internal sealed class Reshard
     private void Move(SlotBatch batch)
     {
         _stop.ThrowIfCancellationRequested();
-        if (batch.From != SlotPlan.Nobody)
+        if (batch.From != SlotPlan.NoGroup)
         {
             _groups[batch.To].RefreshNodes();
             _groups[batch.From].RefreshNodes();
@@ -172,7 +172,7 @@ internal sealed class Reshard
 
         _plan.End(batch);
         SendTable(batch.To);
-        if (batch.From != SlotPlan.Nobody)
+        if (batch.From != SlotPlan.NoGroup)
             SendTable(batch.From);
 
         _slots += batch.Slots.Count;
@@ -187,12 +187,12 @@ internal sealed class Reshard
     {
         while (true)
         {
-            _plan.Begin(batch.Back);
+            _plan.Begin(batch.Reversed);
             _session++;
             if (TrySendTable(batch.From) is not { } refusal)
             {
                 SendTable(batch.To);
-                return batch.Back;
+                return batch.Reversed;
             }
 
             if (!refusal.Contains("repeat MIGRATE", StringComparison.Ordinal))
@@ -208,7 +208,7 @@ internal sealed class Reshard
     /// <summary>Migrates all keys of some slots away from a group.</summary>
     private void Drain(int group, IReadOnlyList<int> slots)
     {
-        string text = string.Join(',', SlotText.Of(slots));
+        string text = string.Join(',', SlotText.Format(slots));
         long lastProgress = Stopwatch.GetTimestamp();
         while (true)
         {
@@ -264,8 +264,8 @@ internal sealed class Reshard
 
     /// <summary>Sends a group the planned table. Returns null, or its error reply.</summary>
     private string? TrySendTable(int group) => _groups[group].Assign(
-        _plan.Words([.. _groups.Select(one => one.Group)], _session), _plan.RangesOf(group, _session),
-        _groups.Max(one => one.Latest));
+        _plan.ToReplaceArguments([.. _groups.Select(one => one.Group)], _session), _plan.RangesOf(group, _session),
+        _groups.Max(one => one.HighestSlotVersion));
 
     private int Find(string name)
     {
@@ -275,7 +275,7 @@ internal sealed class Reshard
             + $"there are {string.Join(", ", _groups.Select(one => one.Name))}");
     }
 
-    private string Name(int group) => group == SlotPlan.Nobody ? "nobody" : _groups[group].Name;
+    private string Name(int group) => group == SlotPlan.NoGroup ? "nobody" : _groups[group].Name;
 
     private void Report(string text)
     {

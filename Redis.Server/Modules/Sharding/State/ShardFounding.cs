@@ -23,7 +23,7 @@ internal static class ShardFounding
         else
         {
             _ = SlotRanges.TryParse(options.SlotConfig, out List<(int First, int Last)> slots);
-            ShardTable wanted = ShardTable.Of(self.ClusterId,
+            ShardTable wanted = ShardTable.ForSingleGroup(self.ClusterId,
                 [.. slots.Select(range => new SlotRange(range.First, range.Last, SlotRole.Stable, 0))]);
             if (wanted.IsTrivial)
                 return;

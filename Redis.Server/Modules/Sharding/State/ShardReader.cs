@@ -71,7 +71,7 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
     public MetadataPosition Position() => new(Text(), Number(), Text(), Number(), Text());
 
     public List<SharedItem> Items() => List(static (ref ShardReader r) =>
-        new SharedItem((CommonKind)r.Byte(), r.Text(), r.Number(), r.Flag() ? r.Bytes().ToArray() : null));
+        new SharedItem((SharedItemKind)r.Byte(), r.Text(), r.Number(), r.Flag() ? r.Bytes().ToArray() : null));
 
     public List<byte[]> Keys() => List(static (ref ShardReader r) => r.Bytes().ToArray());
 

@@ -48,7 +48,7 @@ internal sealed class ShardState : ISnapshotPart
         _imports = new Imports(context, this);
         Guard = new SlotGuard(context, this);
         Coordination = new Coordination(context, this);
-        context.Common = Items = new SharedItems(context, this);
+        context.SharedItemObserver = Items = new SharedItems(context, this);
         Messages = new PublishedMessages(context);
         context.Channels.ForwardToOtherGroups = OnPublished;
     }
@@ -111,7 +111,7 @@ internal sealed class ShardState : ISnapshotPart
         ShardAction action = (ShardAction)reader.Byte();
         Refusal = action switch
         {
-            ShardAction.Found => SetTable(ShardTable.Of(reader.Text(), reader.Ranges())),
+            ShardAction.Found => SetTable(ShardTable.ForSingleGroup(reader.Text(), reader.Ranges())),
             ShardAction.Add => Add(reader.Text(), reader.Group()),
             ShardAction.Nodes => SetNodes(reader.Text(), reader.Nodes(), reader.Entry()),
             ShardAction.Replace => Replace(ref reader, isForced: true),
@@ -182,7 +182,7 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     private static ShardTable WithAllSlots(string ownId) =>
-        ShardTable.Of(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
+        ShardTable.ForSingleGroup(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
 
     /// <summary>
     /// Loads the migrating keys and the import numbers from an RDB file, and returns the other values stored there.
@@ -231,7 +231,7 @@ internal sealed class ShardState : ISnapshotPart
             return SetTable(given);
 
         ShardTable known = _table ?? WithAllSlots(given.Own.Id);
-        long latest = Math.Max(known.Latest, reader.IsAtEnd ? 0 : reader.Number());
+        long latest = Math.Max(known.HighestSlotVersion, reader.IsAtEnd ? 0 : reader.Number());
         long version = Coordination.IsGossiping
             ? Stamp.FromClock(latest, _context.Now, known.Own.Id) : Stamp.Next(latest, known.Own.Id);
         ShardTable next = isForced ? TableMerge.Force(known, given, version)
@@ -305,7 +305,7 @@ internal sealed class ShardState : ISnapshotPart
         if (!next.IsTrivial && HasOtherDatabases())
             return "ERR several groups can use only database 0, but another database has keys";
 
-        if (!isRemote && Moving.Names.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
+        if (!isRemote && Moving.Keys.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
             return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
 
         // A restored group keeps the revision of its snapshot, but its log indexes start again.

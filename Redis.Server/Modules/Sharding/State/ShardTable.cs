@@ -49,14 +49,14 @@ internal sealed class ShardTable : ITopology
     public int Assigned => _owners.Assigned;
 
     /// <summary>The highest version of any slot.</summary>
-    public long Latest => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);
+    public long HighestSlotVersion => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);
 
     /// <summary>Whether this group is alone and has all slots, so that no table is needed.</summary>
     public bool IsTrivial => _own == 1 && _groups.Count == 1
         && Own.Ranges is [{ First: 0, Last: KeySlot.Count - 1, Role: SlotRole.Stable }];
 
     /// <summary>A table with a single group.</summary>
-    public static ShardTable Of(string ownId, IReadOnlyList<SlotRange> ranges) =>
+    public static ShardTable ForSingleGroup(string ownId, IReadOnlyList<SlotRange> ranges) =>
         Restore(ownId, [new ShardGroup(ownId, ranges, [])]);
 
     /// <summary>Rebuilds a table without validating it. Versions default to 0.</summary>
@@ -143,7 +143,7 @@ internal sealed class ShardTable : ITopology
     public ShardGroup? Find(string id) => _groups.Find(group => group.Id == id);
 
     public ShardGroup? Owner(int slot, SlotRole role) =>
-        _owners.Of(slot, role) is > 0 and int group ? _groups[group - 1] : null;
+        _owners.GroupOf(slot, role) is > 0 and int group ? _groups[group - 1] : null;
 
     /// <summary>The other group that has a node at an address, or null.</summary>
     public ShardGroup? GroupAt(string address) => _groups.Find(group =>
@@ -169,11 +169,11 @@ internal sealed class ShardTable : ITopology
         if (_own == 0)
             return SlotPlace.Elsewhere;
 
-        if (_owners.Of(slot, SlotRole.Stable) is > 0 and int owner)
+        if (_owners.GroupOf(slot, SlotRole.Stable) is > 0 and int owner)
             return owner == _own ? SlotPlace.Here : SlotPlace.Elsewhere;
 
-        bool leaves = _owners.Of(slot, SlotRole.Migrating) == _own;
-        bool arrives = _owners.Of(slot, SlotRole.Importing) == _own;
+        bool leaves = _owners.GroupOf(slot, SlotRole.Migrating) == _own;
+        bool arrives = _owners.GroupOf(slot, SlotRole.Importing) == _own;
         return (leaves, arrives) switch
         {
             (true, true) => SlotPlace.Here,

@@ -117,7 +117,7 @@ internal sealed class ShardWriter
 
     public ShardWriter Entry(EntryId value) => Number(value.Term).Number(value.Index);
 
-    public ShardWriter Import(ImportNumber value) => Entry(value.Lock).Count(value.Part);
+    public ShardWriter Import(ImportNumber value) => Entry(value.Lock).Count(value.Chunk);
 
     public ShardWriter Bytes(ReadOnlySpan<byte> value)
     {

@@ -29,12 +29,12 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private readonly List<KeyPosition> _found = [];
     private readonly List<byte[]> _declared = [];
     private int _slot;
-    private int _present;
-    private int _absent;
-    private bool _isCrossing;
+    private int _presentKeys;
+    private int _absentKeys;
+    private bool _isCrossSlot;
     private bool _isAsking;
     private bool _writes;
-    private bool _changesLocked;
+    private bool _writesLockedKey;
     private CommandKinds _kinds;
 
     /// <summary>The kinds of commands in a request, apart from their keys.</summary>
@@ -56,7 +56,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private ShardTable Table => state.Table!;
 
-    public void Forget()
+    public void BeginRequest()
     {
         LastRefusal = [];
         HasChangedMetadata = false;
@@ -67,8 +67,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public bool Admits(Command command, CommandArgs args)
     {
         // The fast path: one key, in a stable slot of this group.
-        if (command.OnlyKeyAt > 0 && state.Fence == Fence.None
-            && Table.PlaceOf(KeySlot.Of(args[command.OnlyKeyAt])) == SlotPlace.Here)
+        if (command.SingleKeyPosition > 0 && state.Fence == Fence.None
+            && Table.PlaceOf(KeySlot.Of(args[command.SingleKeyPosition])) == SlotPlace.Here)
         {
             context.Keyspace.Slots?.Step();
             return true;
@@ -155,8 +155,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private void Reset(bool isAsking)
     {
-        (_slot, _present, _absent) = (None, 0, 0);
-        (_isCrossing, _isAsking, _writes, _changesLocked) = (false, isAsking, false, false);
+        (_slot, _presentKeys, _absentKeys) = (None, 0, 0);
+        (_isCrossSlot, _isAsking, _writes, _writesLockedKey) = (false, isAsking, false, false);
         _kinds = CommandKinds.None;
         _declared.Clear();
     }
@@ -177,15 +177,15 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         {
             ReadOnlySpan<byte> key = args[position.Position];
             int slot = KeySlot.Of(key);
-            _isCrossing |= _slot != None && _slot != slot;
+            _isCrossSlot |= _slot != None && _slot != slot;
             _slot = slot;
             if (Table.PlaceOf(slot) != SlotPlace.Migrating)
                 continue;
 
             bool isPresent = (position.Flags & KeyFlags.NotKey) != 0 || IsPresent(key);
-            _present += isPresent ? 1 : 0;
-            _absent += isPresent ? 0 : 1;
-            _changesLocked |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
+            _presentKeys += isPresent ? 1 : 0;
+            _absentKeys += isPresent ? 0 : 1;
+            _writesLockedKey |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
             if (command.Has(CommandFlags.NoMandatoryKeys))
                 _declared.Add(key.ToArray()); // a script may delete a declared key and create it again
         }
@@ -207,7 +207,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private string? Refusal()
     {
-        if (_isCrossing)
+        if (_isCrossSlot)
             return CrossSlot;
 
         // A restored group may still have deleted users, and keys of slots that have moved.
@@ -238,17 +238,17 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             SlotPlace.Here => null,
             SlotPlace.Importing when _isAsking => null,
             SlotPlace.Migrating when state.Fence == Fence.MigratingSlots => ShardState.UnfinishedMoveError,
-            SlotPlace.Migrating => RefusalOfLeaving(),
+            SlotPlace.Migrating => RefusalForMigratingSlot(),
             _ => Redirection(Table, _slot),
         };
     }
 
-    private string? RefusalOfLeaving()
+    private string? RefusalForMigratingSlot()
     {
-        if (_changesLocked || (_present > 0 && _absent > 0))
+        if (_writesLockedKey || (_presentKeys > 0 && _absentKeys > 0))
             return TryAgain;
 
-        return _absent == 0 ? null
+        return _absentKeys == 0 ? null
             : Table.Owner(_slot, SlotRole.Importing) is { Address: { } address } ? $"ASK {_slot} {Plain(address)}"
             : "ERR no importing shard group to ask";
     }

@@ -25,7 +25,7 @@ internal sealed class SlotOwners
     /// <summary>The <see cref="Stamp"/> of each slot's last change; 0 if it has none.</summary>
     public Span<long> Versions => _versions;
 
-    public int Of(int slot, SlotRole role) => In(role)[slot];
+    public int GroupOf(int slot, SlotRole role) => OwnersInRole(role)[slot];
 
     /// <summary>The number of slots that some group serves.</summary>
     public int Assigned => Enumerable.Range(0, KeySlot.Count).Count(slot => (_stable[slot] | _migrating[slot]) != 0);
@@ -39,7 +39,7 @@ internal sealed class SlotOwners
     /// <param name="mayEndMove">Whether a slot in migration may get a stable owner.</param>
     public string? Claim(int group, in SlotRange range, bool mayEndMove)
     {
-        ushort[] owners = In(range.Role);
+        ushort[] owners = OwnersInRole(range.Role);
         for (int slot = range.First; slot <= range.Last; slot++)
         {
             if (_stable[slot] != 0)
@@ -61,9 +61,9 @@ internal sealed class SlotOwners
 
     /// <summary>Gives slots to a group without checking for conflicts.</summary>
     public void Restore(int group, in SlotRange range) =>
-        In(range.Role).AsSpan(range.First, range.Last - range.First + 1).Fill((ushort)group);
+        OwnersInRole(range.Role).AsSpan(range.First, range.Last - range.First + 1).Fill((ushort)group);
 
-    public void Set(int slot, SlotRole role, int group) => In(role)[slot] = (ushort)group;
+    public void Set(int slot, SlotRole role, int group) => OwnersInRole(role)[slot] = (ushort)group;
 
     /// <summary>
     /// A group's slots as ranges. Ranges that are being migrated carry the id of their migration session.
@@ -82,7 +82,7 @@ internal sealed class SlotOwners
         return ranges;
     }
 
-    private ushort[] In(SlotRole role) => role switch
+    private ushort[] OwnersInRole(SlotRole role) => role switch
     {
         SlotRole.Stable => _stable,
         SlotRole.Importing => _importing,

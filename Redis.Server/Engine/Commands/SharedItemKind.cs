@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 /// The kinds of items that are propagated to all shard groups. The values are stored in requests, the log and
 /// snapshots.
 /// </summary>
-internal enum CommonKind : byte
+internal enum SharedItemKind : byte
 {
     /// <summary>An ACL user; the value is its rules.</summary>
     User = 1,

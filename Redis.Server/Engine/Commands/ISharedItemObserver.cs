@@ -1,10 +1,10 @@
 namespace Redis.Server.Engine;
 
 /// <summary>Observes the users, function libraries and scripts that all shard groups share.</summary>
-internal interface ICommonItems
+internal interface ISharedItemObserver
 {
     /// <summary>A command has changed or deleted an item.</summary>
-    void Changed(CommonKind kind, string name);
+    void OnItemChanged(SharedItemKind kind, string name);
 
     /// <summary>SCRIPT FLUSH has removed all scripts, in this group only.</summary>
     void OnScriptsFlushed();
@@ -17,5 +17,5 @@ internal interface ICommonItems
     /// same FUNCTION command to every group, and the later copies must succeed instead of failing with "already exists"
     /// or "not found". Each result of true uses up one of the allowed repeats.
     /// </summary>
-    bool IsDoneAlready(CommonKind kind, string name);
+    bool TryConsumeExpectedRepeat(SharedItemKind kind, string name);
 }

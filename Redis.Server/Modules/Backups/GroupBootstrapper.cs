@@ -6,7 +6,7 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>Forms a group from new nodes with RAFT.CLUSTER INIT and JOIN, unless they are members already.</summary>
-internal sealed class GroupFounding(NodeAccess access, Action<string> output)
+internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output)
 {
     private static readonly TimeSpan FormationTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(5);
@@ -68,7 +68,7 @@ internal sealed class GroupFounding(NodeAccess access, Action<string> output)
     private RaftInfo? Ask(string node, ref string failure)
     {
         (string host, int port) = HostPort.Parse(node);
-        RaftInfo? info = RaftInfo.Ask(host, port, ReplyTimeout, access, out string refusal);
+        RaftInfo? info = RaftInfo.Query(host, port, ReplyTimeout, access, out string refusal);
         if (info is null)
             failure = refusal.Length > 0 ? $"{node} answers: {refusal}" : $"{node} does not answer";
 

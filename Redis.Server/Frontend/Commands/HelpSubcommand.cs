@@ -1,0 +1,9 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>Creates the HELP subcommand of a container command.</summary>
+internal static class HelpSubcommand
+{
+    public static LocalCommand Create(string container, AclCategories categories = AclCategories.None) =>
+        LocalCommand.ClientIndependent("help", 2, CommandFlags.Loading | CommandFlags.Stale, categories,
+            (_, _, reply) => HelpReply.Write(reply, container), allowsPipelining: true);
+}
