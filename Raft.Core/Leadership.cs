@@ -128,7 +128,8 @@ internal sealed class Leadership
 
     private void Add(Member member, RaftState state)
     {
-        Peer peer = new(member, state.Log.Last.Index + 1, state.Now, state.AcknowledgedEntries.LastAcknowledgedBy(member));
+        Peer peer =
+            new(member, state.Log.Last.Index + 1, state.Now, state.AcknowledgedEntries.LastAcknowledgedBy(member));
         if (state.Disconnected.Contains(member.Id))
             peer.Disconnect();
 

@@ -60,7 +60,8 @@ internal sealed class GradualRemoval
     {
         try
         {
-            using SafeFileHandle file = File.OpenHandle(_linkPath, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            using SafeFileHandle file =
+                File.OpenHandle(_linkPath, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
             if (!LibC.HasSingleLink(file) || !LibC.IsOpenExclusively(file))
                 return false;
 

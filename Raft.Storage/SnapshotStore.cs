@@ -326,7 +326,8 @@ public sealed class SnapshotStore : IDisposable
                 return false;
 
             _directory.EnsurePresent();
-            GradualRemoval? removal = PosixDisk.IsRealFile(_latest) ? GradualRemoval.Begin(Path, Path + FormerSuffix) : null;
+            GradualRemoval? removal =
+                PosixDisk.IsRealFile(_latest) ? GradualRemoval.Begin(Path, Path + FormerSuffix) : null;
             try
             {
                 MoveIntoPlace(temporary);

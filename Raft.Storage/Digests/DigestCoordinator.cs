@@ -6,7 +6,8 @@ namespace Raft.Storage.LowLevel;
 /// The leader's side of <see cref="StateDigests"/>: starts comparisons, decides them, and sends a snapshot to a member
 /// that has diverged. Used under the consensus lock.
 /// </summary>
-internal sealed class DigestCoordinator(RaftReplica replica, StateDigests digests, IDigestSource source, IPeerLinks links)
+internal sealed class DigestCoordinator(
+    RaftReplica replica, StateDigests digests, IDigestSource source, IPeerLinks links)
 {
     // The pause after a comparison is at least this multiple of its cost, so digests take 0.5 % of one core at most.
     private const int PauseFactor = 200;

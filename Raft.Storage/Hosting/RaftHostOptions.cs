@@ -118,8 +118,10 @@ public sealed class RaftHostOptions
             DigestInterval = DigestInterval ?? node.DigestInterval,
             Raft = node.Raft with
             {
-                ElectionTimeout = CheckedDuration(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,
-                HeartbeatInterval = CheckedDuration(HeartbeatInterval, nameof(HeartbeatInterval)) ?? node.Raft.HeartbeatInterval,
+                ElectionTimeout =
+                    CheckedDuration(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,
+                HeartbeatInterval =
+                    CheckedDuration(HeartbeatInterval, nameof(HeartbeatInterval)) ?? node.Raft.HeartbeatInterval,
             },
         };
         if (SnapshotInterval is { } interval)
@@ -160,7 +162,8 @@ public sealed class RaftHostOptions
             : throw Invalid(nameof(Listen), $"'{text}' is not a network address and port, such as 0.0.0.0:7000");
 
     /// <summary>Configuration parses "10" as ten days, which is certainly a mistake here.</summary>
-    private static TimeSpan? CheckedDuration(TimeSpan? time, string option) => time is null || time < TimeSpan.FromDays(1) ? time
+    private static TimeSpan? CheckedDuration(TimeSpan? time, string option) =>
+        time is null || time < TimeSpan.FromDays(1) ? time
         : throw Invalid(option, $"{time} is a day or more; ten seconds are 00:00:10");
 
     private static ArgumentException Missing(string option) => Invalid(option, "it is not set");

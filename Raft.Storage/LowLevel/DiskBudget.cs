@@ -77,7 +77,8 @@ public sealed class DiskBudget
     /// The free space below which writes that add data are refused: the reserve plus the space for the next snapshot,
     /// which may grow by the size of the whole log.
     /// </summary>
-    private long RequiredFreeBytes => Volatile.Read(ref _neededBesideLog) + Log.FileSize - _files!.Snapshots.UnfinishedBytes;
+    private long RequiredFreeBytes =>
+        Volatile.Read(ref _neededBesideLog) + Log.FileSize - _files!.Snapshots.UnfinishedBytes;
 
     private RaftLog Log => _files!.Log!;
 

@@ -282,7 +282,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         SocketLoop.ReplaceStalledThreads(LongestInlineWork);
         AdvanceTime();
         long now = _options.TimeProvider.Milliseconds();
-        if (IsStarted && (now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
+        if (IsStarted
+            && (now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
         {
             _lastHousekeepingAt = now;
             Files!.Log!.LookForRoom();

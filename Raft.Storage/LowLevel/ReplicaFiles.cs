@@ -131,7 +131,8 @@ public sealed class ReplicaFiles : IDisposable
     internal void RequireProtocol(int version) => MetadataFile.Save(Identity with { RequiredProtocol = version });
 
     /// <summary>Durably records the term and the vote.</summary>
-    public void SaveTermAndVote(long term, int votedFor) => MetadataFile.Save(Identity with { Term = term, VotedFor = votedFor });
+    public void SaveTermAndVote(long term, int votedFor) =>
+        MetadataFile.Save(Identity with { Term = term, VotedFor = votedFor });
 
     /// <summary>Recovers the log, or creates it.</summary>
     /// <param name="settings">Adjusts the log's settings.</param>

@@ -154,7 +154,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             if (question.ClusterName != options.ClusterName)
             {
                 return new(
-                    NodeReply.Refused, ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
+                    NodeReply.Refused,
+                    ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
             }
 
             // Releases 0.1.0 and 0.2.0 both send version 0, so assume 0.2.0. A node of 0.1.0 is refused later, when it

@@ -102,7 +102,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
         _loop = new StateMachineLoop<TResult>(_stateMachine, _watchers, options, _logger);
         StateMachineDigests<TResult> digests = new(
-            _stateMachine, () => _loop.Snapshots.BlockedReason, () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,
+            _stateMachine, () => _loop.Snapshots.BlockedReason,
+            () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,
             options, _logger);
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,

@@ -14,7 +14,8 @@ namespace Raft.Storage;
 /// <param name="options">The node's settings.</param>
 /// <param name="logger">Reports a digest that has failed.</param>
 internal sealed class StateMachineDigests<TResult>(
-    IStateMachine<TResult> machine, Func<string?> getBlockedReason, Func<bool> isSupportedByAll, RaftNodeOptions options,
+    IStateMachine<TResult> machine, Func<string?> getBlockedReason, Func<bool> isSupportedByAll,
+    RaftNodeOptions options,
     ILogger logger) : IDigestSource
 {
     public bool IsSupportedByAll => isSupportedByAll();
@@ -34,7 +35,8 @@ internal sealed class StateMachineDigests<TResult>(
     {
         long began = Stopwatch.GetTimestamp();
         (Action<Stream>? write, long version) = (null, 0);
-        Try(() => (write, version) = (getBlockedReason() is null ? machine.CaptureDigest() : null, machine.DigestVersion));
+        Try(() =>
+            (write, version) = (getBlockedReason() is null ? machine.CaptureDigest() : null, machine.DigestVersion));
         if (write is null)
         {
             done(null);

@@ -6,7 +6,8 @@ namespace Redis.Server.Tests.Security;
 /// <summary>Entries and snapshots hold rules as text. Text that cannot be read again would stop every node.</summary>
 internal sealed class StoredRulesTests
 {
-    private static readonly AclRules Rules = new(new CommandTable([.. ReplicatedCommands.Rows]), allChannelsByDefault: false);
+    private static readonly AclRules Rules =
+        new(new CommandTable([.. ReplicatedCommands.Rows]), allChannelsByDefault: false);
 
     [Test]
     public void WhatSetUserAccepts_IsReadAgainUnchanged()

@@ -50,7 +50,8 @@ internal sealed class SimulatedCopy : IDisposable
             Import(_request);
         Import(_request);
         _request = null;
-        _isReady = _copy.HasReturnedAllChunks && _copy.PendingCommandCount == 0; // until the key is locked there may be more
+        // Until the key is locked there may be more.
+        _isReady = _copy.HasReturnedAllChunks && _copy.PendingCommandCount == 0;
         return true;
     }
 

@@ -164,7 +164,8 @@ internal sealed class SimulatedShards : IDisposable
 
         SlotPlan plan = new([.. states.Select(state => state.Group)]);
         long latest = states.Max(state => state.Latest);
-        return plan.Unfinished.All(batch => reverts ? Revert(batch) : Move(batch)) && plan.PlanMove(slots, to).All(Move);
+        return plan.Unfinished.All(batch => reverts ? Revert(batch) : Move(batch))
+            && plan.PlanMove(slots, to).All(Move);
 
         bool Move(SlotBatch batch)
         {
@@ -189,7 +190,8 @@ internal sealed class SimulatedShards : IDisposable
             string reply = "";
             for (int i = 0; i < 10 && reply != "0" && isInterrupted?.Invoke() != true; i++)
             {
-                reply = this[batch.From].Call($"RAFT.SHARDGROUP MIGRATE {string.Join(',', SlotText.Format(batch.Slots))}");
+                reply =
+                    this[batch.From].Call($"RAFT.SHARDGROUP MIGRATE {string.Join(',', SlotText.Format(batch.Slots))}");
                 Cluster.RunFor(reply[0] == '-' ? 200 : 5);
             }
 
@@ -204,7 +206,8 @@ internal sealed class SimulatedShards : IDisposable
                     return true;
 
                 latest = Math.Max(latest, state.Latest);
-                string words = string.Join(' ', plan.ToReplaceArguments([.. Groups.Select(one => one.Describe())], _session));
+                string words =
+                    string.Join(' ', plan.ToReplaceArguments([.. Groups.Select(one => one.Describe())], _session));
                 if (this[group].TryCall($"RAFT.SHARDGROUP REPLACEIF {state.Revision}/{latest} {words}")
                     is not { Kind: ':' })
                 {

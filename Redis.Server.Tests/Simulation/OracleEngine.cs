@@ -39,7 +39,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     public IEnumerable<Operation> Blocked => _blocked.Values.Select(waiter => waiter.Operation);
 
     /// <summary>The payload of an application entry, without the id of its proposal.</summary>
-    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) => ProposalIdPayload.Header.Unwrap(entry.Payload.Span);
+    public static ReadOnlySpan<byte> PayloadOf(in LogEntry entry) =>
+        ProposalIdPayload.Header.Unwrap(entry.Payload.Span);
 
     /// <summary>Whether the user may send the request, as of <see cref="Last"/>.</summary>
     public bool Allows(string user, Operation operation) => user == "default" || operation.Command is null

@@ -27,7 +27,8 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
     public bool AreUnchanged(WatchCondition condition, RaftServer server, RaftLog log) =>
         condition.AppliedIndex >= log.Base.Index && condition.Watches.EarliestExpiry >= server.NextEntryTime
             && IsUntouched(
-                condition.Watches, condition.AppliedIndex, condition.HasSecondKeyWriters || applyLoop.SecondKeyWriterCount > 0, log);
+                condition.Watches, condition.AppliedIndex,
+                condition.HasSecondKeyWriters || applyLoop.SecondKeyWriterCount > 0, log);
 
     /// <summary>
     /// The condition that a follower sends with the transaction; null if a watched key has changed already.
@@ -57,8 +58,11 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
 
             foreach (ref readonly LogEntry entry in entries)
             {
-                if (entry.Type == EntryType.Application && (hasSecondKeyWriters || MayChange(watches, entry.Payload.Span)))
+                if (entry.Type == EntryType.Application
+                    && (hasSecondKeyWriters || MayChange(watches, entry.Payload.Span)))
+                {
                     return false;
+                }
 
                 index++;
             }

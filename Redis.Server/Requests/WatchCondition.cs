@@ -11,7 +11,8 @@ namespace Redis.Server;
 /// command, which would then write a key that does not appear in the entry.
 /// </param>
 /// <param name="Watches">The watched keys.</param>
-internal sealed record WatchCondition(long AppliedIndex, bool HasSecondKeyWriters, WatchSet Watches) : IProposalCondition
+internal sealed record WatchCondition(long AppliedIndex, bool HasSecondKeyWriters, WatchSet Watches)
+    : IProposalCondition
 {
     /// <summary>
     /// A condition that always fails, because its applied index (-1) precedes the start of every log.
@@ -38,7 +39,8 @@ internal sealed record WatchCondition(long AppliedIndex, bool HasSecondKeyWriter
     public void Write(Span<byte> destination)
     {
         PayloadWriter writer = new PayloadWriter(destination)
-            .Put(AppliedIndex).Put((byte)(HasSecondKeyWriters ? 1 : 0)).Put(Watches.EarliestExpiry).Put(Watches.Databases.Count);
+            .Put(AppliedIndex).Put((byte)(HasSecondKeyWriters ? 1 : 0)).Put(Watches.EarliestExpiry)
+            .Put(Watches.Databases.Count);
         foreach (WatchedKeys keys in Watches.Databases)
         {
             writer = writer.Put(keys.Database).Put((byte)(keys.AnyExisted ? 1 : 0)).Put(keys.Keys.Count);

@@ -124,7 +124,8 @@ internal sealed class LocalCluster : IDisposable
                     _output.WriteLine($"         {LocalNode.CommandLine(plan, node.Number)}");
                 }
                 // A node that was restarted by hand replies on the same port.
-                RaftInfo? info = RaftInfo.Query(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
+                RaftInfo? info =
+                    RaftInfo.Query(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
                 if (changes.Observe(node.Number, info) is { } change)
                     Report(change);
             }

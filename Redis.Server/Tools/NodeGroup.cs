@@ -23,7 +23,8 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
             _nodes.Add(LocalNode.Start(plan, number));
         foreach (LocalNode node in _nodes)
         {
-            WaitFor($"node {node.Number} to answer on port {node.Port}", () => node.QueryInfo() is { State: not "loading" });
+            WaitFor($"node {node.Number} to answer on port {node.Port}",
+                () => node.QueryInfo() is { State: not "loading" });
             progress.WriteLine($"  node {node.Number} answers on port {node.Port}");
         }
     }

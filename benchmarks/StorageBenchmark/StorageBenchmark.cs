@@ -131,7 +131,8 @@ internal sealed class StorageBenchmark(StoragePlan plan, string directory)
         long started = Stopwatch.GetTimestamp();
         using LocalNode restarted = LocalNode.Start(nodes, node.Number);
         WaitFor(what, () => restarted.QueryInfo() is { State: "up" } info
-            && info.Number("raft_last_applied_index") >= (leader.QueryInfo()?.Number("raft_current_index") ?? long.MaxValue));
+            && info.Number("raft_last_applied_index")
+                >= (leader.QueryInfo()?.Number("raft_current_index") ?? long.MaxValue));
         Say(what, Stopwatch.GetElapsedTime(started).TotalSeconds, "s");
         restarted.AskToStop();
         restarted.WaitForExit(Limit);
@@ -145,7 +146,8 @@ internal sealed class StorageBenchmark(StoragePlan plan, string directory)
         WaitFor("node 4", () => node.QueryInfo() is not null);
         long started = Stopwatch.GetTimestamp();
         Call(node, "RAFT.CLUSTER", "JOIN", $"{LocalClusterPlan.Host}:{leader.Port}");
-        WaitFor("node 4 to vote", () => node.QueryInfo() is { State: "up" } info && info.Field("raft_is_voting") == "yes");
+        WaitFor(
+            "node 4 to vote", () => node.QueryInfo() is { State: "up" } info && info.Field("raft_is_voting") == "yes");
         Say("a new node joins until it votes", Stopwatch.GetElapsedTime(started).TotalSeconds, "s");
         node.AskToStop();
         node.WaitForExit(Limit);

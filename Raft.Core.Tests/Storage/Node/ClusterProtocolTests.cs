@@ -35,7 +35,8 @@ public sealed class ClusterProtocolTests
         cluster.Options = current with { AllowDowngrade = true };
         await cluster.StartAsync(2);
         Assert.That(await cluster[2].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2), "an upgrade is not undone");
-        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, cluster.Addresses[3], 0));
+        NodeAnswer answer =
+            await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, cluster.Addresses[3], 0));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
         Assert.That(answer.Text, Does.Contain("requires protocol 3"));
     }

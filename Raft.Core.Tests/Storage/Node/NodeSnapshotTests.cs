@@ -47,7 +47,8 @@ public sealed class NodeSnapshotTests
     {
         using Archive archive = new();
         long large = 60 * _kept.Length;
-        await using (RaftNode<long> node = await RaftNode.StartAsync(Alone() with { MinSnapshotInterval = _kept.Length }, archive))
+        await using (RaftNode<long> node =
+            await RaftNode.StartAsync(Alone() with { MinSnapshotInterval = _kept.Length }, archive))
         {
             for (int i = 0; i < 2000 && archive.SavedLengths.Count(length => length >= large) < 2; i++)
                 await node.ProposeAsync(_kept);

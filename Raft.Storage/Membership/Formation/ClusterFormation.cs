@@ -185,7 +185,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         string clusterId = await context.Host.BootstrapAsync(null).ConfigureAwait(false);
         context.Logger.LogInformation(
             "All {Count} nodes of {Seeds} have answered: bootstrapped cluster {ClusterId}",
-            replies.Select(reply => reply.State?.Instance).OfType<string>().Distinct().Count(), context.SettingNames.Seeds,
+            replies.Select(reply => reply.State?.Instance).OfType<string>().Distinct().Count(),
+            context.SettingNames.Seeds,
             clusterId);
         return null;
     }

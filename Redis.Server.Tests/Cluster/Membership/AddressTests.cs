@@ -133,11 +133,14 @@ internal sealed class AddressTests
         Assert.Multiple(() =>
         {
             Assert.That(moved.LikelyAddressesOf(members[1], null), Is.EqualTo(new[] { "10.9.0.77:2", "10.9.0.5:2" }));
-            Assert.That(moved.LikelyAddressesOf(members[1], "10.9.0.8:2")[0], Is.EqualTo("10.9.0.8:2"), "by its own word");
+            Assert.That(
+                moved.LikelyAddressesOf(members[1], "10.9.0.8:2")[0], Is.EqualTo("10.9.0.8:2"), "by its own word");
             Assert.That(moved.LikelyAddressesOf(members[2], null), Is.EqualTo(new[] { "10.9.0.6:3" }));
-            Assert.That(exchanged.LikelyAddressesOf(members[2], "10.9.0.5:1"), Is.EqualTo(new[] { "10.9.0.5:1" }), "not here");
+            Assert.That(
+                exchanged.LikelyAddressesOf(members[2], "10.9.0.5:1"), Is.EqualTo(new[] { "10.9.0.5:1" }), "not here");
             Assert.That(stayed.LikelyAddressesOf(members[1], null), Is.EqualTo(new[] { "10.9.0.5:2" }));
-            Assert.That(stayed.FallbackAddresses([], ["10.9.0.5:2"]), Is.EqualTo(new[] { "10.9.0.6:3" }), "nor where another one is");
+            Assert.That(stayed.FallbackAddresses([], ["10.9.0.5:2"]), Is.EqualTo(new[] { "10.9.0.6:3" }),
+                "nor where another one is");
         });
     }
 

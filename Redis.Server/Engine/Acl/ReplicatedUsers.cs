@@ -119,7 +119,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         if (known ? user!.Rights is null : !isLocal)
             return false;
 
-        _users = isLocal || user!.HidesLocal ? _users.SetItem(name, new ReplicatedUser(null, true)) : _users.Remove(name);
+        _users =
+            isLocal || user!.HidesLocal ? _users.SetItem(name, new ReplicatedUser(null, true)) : _users.Remove(name);
 
         changed(name);
         CountChange();

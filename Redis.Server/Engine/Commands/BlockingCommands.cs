@@ -209,7 +209,9 @@ internal sealed class BlockingCommands
     /// </summary>
     /// <param name="node">The node id.</param>
     /// <param name="currentSession">The node's current session id; 0 if the node is gone.</param>
-    /// <param name="getError">Returns an error if a waiter's keys cannot be changed now; null to skip the check.</param>
+    /// <param name="getError">
+    /// Returns an error if a waiter's keys cannot be changed now; null to skip the check.
+    /// </param>
     public void EndSessions(int node, long currentSession, Func<BlockedClient, string?>? getError = null)
     {
         foreach (BlockedClient client in _clients.InArrivalOrder

@@ -47,7 +47,8 @@ internal class Command
         _declaredCategories = categories;
         Handler = handler;
         Keys = keys;
-        SingleKeyPosition = keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
+        SingleKeyPosition =
+            keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
     }
 
     /// <summary>A container of subcommands (OBJECT, CONFIG, …).</summary>
@@ -159,7 +160,8 @@ internal class Command
             AclCategories all = _declaredCategories;
             all |= Has(CommandFlags.Write) ? AclCategories.Write : 0;
             // As in Redis, what a script reads is not counted as a read of the script command.
-            all |= Has(CommandFlags.ReadOnly) && (_declaredCategories & AclCategories.Scripting) == 0 ? AclCategories.Read : 0;
+            all |= Has(CommandFlags.ReadOnly) && (_declaredCategories & AclCategories.Scripting) == 0
+                ? AclCategories.Read : 0;
             all |= Has(CommandFlags.Admin) ? AclCategories.Admin | AclCategories.Dangerous : 0;
             all |= Has(CommandFlags.PubSub) ? AclCategories.PubSub : 0;
             all |= Has(CommandFlags.Blocking) ? AclCategories.Blocking : 0;

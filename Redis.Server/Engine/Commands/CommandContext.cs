@@ -252,8 +252,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// Ends an entry: serves the blocked commands whose keys are ready, and deletes at most <paramref name="maxExpiries"/>
-    /// expired keys.
+    /// Ends an entry: serves the blocked commands whose keys are ready, and deletes at most
+    /// <paramref name="maxExpiries"/> expired keys.
     /// </summary>
     public void EndEntry(int maxExpiries)
     {

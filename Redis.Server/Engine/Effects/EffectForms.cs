@@ -153,8 +153,8 @@ internal static class EffectForms
         ["function|restore"] = EffectForm.AlwaysVerbatim,
     }.ToFrozenDictionary();
 
-    // These override Forms from GroupVersion.RedisTieOrder on. The replication stream must be identical on all nodes, so
-    // they apply only once every member knows them.
+    // These override Forms from GroupVersion.RedisTieOrder on. The replication stream must be identical on all nodes,
+    // so they apply only once every member knows them.
     private static readonly FrozenDictionary<string, EffectForm> LaterForms = new Dictionary<string, EffectForm>
     {
         ["sort"] = EffectForm.Stored,

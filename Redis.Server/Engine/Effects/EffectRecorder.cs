@@ -323,8 +323,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// Records the fields of a FIELDS block. Before <see cref="GroupVersion.ReplicatedFieldExpiries"/>, expiry times are
-    /// not replicated; only an expiry in the past is, as HDEL.
+    /// Records the fields of a FIELDS block. Before <see cref="GroupVersion.ReplicatedFieldExpiries"/>, expiry times
+    /// are not replicated; only an expiry in the past is, as HDEL.
     /// </summary>
     private void RecordFields(CommandArgs args, bool hasValues)
     {

@@ -112,7 +112,8 @@ internal sealed class PayloadCommands(CommandTable table)
         };
     }
 
-    private bool TryTake(ref ReadOnlySpan<byte> frames, out Command? command, out CommandArgs args, bool unwrapsOnce = true)
+    private bool TryTake(
+        ref ReadOnlySpan<byte> frames, out Command? command, out CommandArgs args, bool unwrapsOnce = true)
     {
         command = null;
         args = default;

@@ -66,7 +66,8 @@ internal sealed class CommandRunner(
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            ReplyInternalError(exception, replyAt); // the entry would otherwise stop every node, and again at each start
+            // The entry would otherwise stop every node, and again at each start.
+            ReplyInternalError(exception, replyAt);
             return Decode(EntryPayload.TickBytes, null, default);
         }
     }
@@ -403,7 +404,8 @@ internal sealed class CommandRunner(
             int slot = _command.SingleKeyPosition > 0 ? KeySlot.Of(innerArgs[_command.SingleKeyPosition])
                 : _commands.FirstSlot(_command, innerArgs) ?? -1;
             RequestFingerprint fingerprint = OnceCommand.FingerprintOf(context, _command, innerArgs);
-            fingerprint = _resumedFingerprint is { } original ? new RequestFingerprint(original, original) : fingerprint;
+            fingerprint =
+                _resumedFingerprint is { } original ? new RequestFingerprint(original, original) : fingerprint;
             ReadOnlySpan<byte> token = _parser.Args(payload)[1];
             return new OnceRequest(token, Prefetcher.HashOf(token, context.Entry), fingerprint, slot, version);
         }
@@ -561,7 +563,8 @@ internal sealed class CommandRunner(
             }
             catch (Exception exception) when (exception is not OutOfMemoryException)
             {
-                ReplyInternalError(exception, replyAt); // other nodes run the rest of the transaction, so this one does too
+                // Other nodes run the rest of the transaction, so this one does too.
+                ReplyInternalError(exception, replyAt);
             }
 
             meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);

@@ -42,7 +42,8 @@ internal interface ICommandMeter
     long Start();
 
     /// <summary>Records a finished command. The client is null if it is connected to another node.</summary>
-    void OnExecuted(Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
+    void OnExecuted(
+        Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
 
     /// <summary>
     /// Shows a script command to MONITOR clients, and returns the observer that shows them the script's calls; null if

@@ -24,7 +24,8 @@ internal sealed class KeyPrefetcher(CommandContext context)
     /// Returns the hash of an entry's idempotency token, reusing the one from <see cref="Note"/> if possible.
     /// </summary>
     public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry) =>
-        _tokensOfEntries[entry.Index % Capacity] is var known && known.Entry == entry ? known.Hash : SipHash.Hash(token);
+        _tokensOfEntries[entry.Index % Capacity] is var known && known.Entry == entry
+            ? known.Hash : SipHash.Hash(token);
 
     /// <summary>
     /// Queues a payload's key and token for prefetching. Call it at most <see cref="Prefetch.MaxKeys"/> times before

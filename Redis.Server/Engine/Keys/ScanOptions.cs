@@ -72,7 +72,8 @@ internal readonly ref struct ScanOptions
     /// (<see cref="RedisType.None"/>), and NOVALUES only for a hash. Returns false after replying with an error.
     /// </summary>
     public static bool TryParseOptions(
-        CommandContext context, CommandArgs args, int first, RedisType scannedType, ulong cursor, out ScanOptions options)
+        CommandContext context, CommandArgs args, int first, RedisType scannedType, ulong cursor,
+        out ScanOptions options)
     {
         options = new ScanOptions { Cursor = cursor, Count = 10 };
         for (int i = first; i < args.Count; i += args.Is(i, "novalues"u8) ? 1 : 2)

@@ -27,7 +27,8 @@ internal static class OnceCommand
     };
 
     /// <summary>Whether the request is a RAFT.ONCE that wraps another command.</summary>
-    public static bool WrapsCommand(Command? command, CommandArgs args) => command == Row && args.Count > PrefixArgumentCount;
+    public static bool WrapsCommand(Command? command, CommandArgs args) =>
+        command == Row && args.Count > PrefixArgumentCount;
 
     /// <summary>The arguments of the inner command, or <paramref name="args"/> if nothing is wrapped.</summary>
     public static CommandArgs Unwrap(Command? command, CommandArgs args) =>

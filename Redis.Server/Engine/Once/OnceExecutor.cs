@@ -46,7 +46,8 @@ internal sealed class OnceExecutor(CommandContext context)
     // (SRANDMEMBER), and every node would run out of memory at the same entry.
     private RespWriter CapturedReply => field ??= new RespWriter
     {
-        MayGrowTo = length => !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory,
+        MayGrowTo = length =>
+            !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory,
     };
 
     private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
@@ -178,7 +179,8 @@ internal sealed class OnceExecutor(CommandContext context)
         {
             context.Run(command, args);
         }
-        catch (Exception exception) when (ReplyInternalError is not null && DeterministicFault.IsDeterministic(exception))
+        catch (Exception exception)
+            when (ReplyInternalError is not null && DeterministicFault.IsDeterministic(exception))
         {
             ReplyInternalError(exception, replyAt);
         }

@@ -87,7 +87,8 @@ internal static class FunctionCommands
     /// </summary>
     private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code) =>
         context.Scripts.Libraries.Find(code) is { } same
-            && context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name) == true ? same : null;
+            && context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name) == true
+                ? same : null;
 
     private static void NotifyChanged(CommandContext context, params IEnumerable<string> libraries)
     {

@@ -71,7 +71,8 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
             return part;
 
         part = library.Compiled;
-        if (LibraryPart.Extract(Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart)), function) is { } code)
+        if (LibraryPart.Extract(Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart)), function)
+            is { } code)
         {
             if (library.PartBytes > Math.Max(MinPartCacheBytes, PartCacheSizeFactor * (long)library.Code.Length))
                 ReleaseParts(library);

@@ -74,7 +74,8 @@ internal static class ScriptCommands
     /// <summary>
     /// Derives a script's restrictions from its flags. Writes an error and returns null if the script may not run.
     /// </summary>
-    public static ScriptRun? Admit(CommandContext context, ScriptFlags flags, bool hasDeclaredFlags, bool isReadOnlyCall)
+    public static ScriptRun? Admit(
+        CommandContext context, ScriptFlags flags, bool hasDeclaredFlags, bool isReadOnlyCall)
     {
         bool isDeclaredReadOnly = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
         bool isReadOnly = isDeclaredReadOnly || !context.IsApplying;

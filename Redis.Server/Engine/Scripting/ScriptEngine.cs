@@ -514,7 +514,8 @@ internal sealed class ScriptEngine : IDisposable
     {
         lua.NewTable();
         Add(lua, [.. new StringLibrary(_machine).Functions, .. _math.Functions, .. _redis.Functions, ("load", LoadText),
-            ("registered", Register), ("fix", FixMessage), ("where", Where), ("spend", ChargeInstructions), ("clock", Clock),
+            ("registered", Register), ("fix", FixMessage), ("where", Where), ("spend", ChargeInstructions),
+            ("clock", Clock),
             ("box", Box)]);
         AddTable(lua, "struct"u8, new StructLibrary(_machine, _math).Functions);
         lua.Pop();

@@ -268,7 +268,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private ReadOnlySpan<byte> NameOf(in KeyEntry entry) =>
         entry.IsOutOfLine ? NameOf(in _outOfLine[entry.OutOfLineIndex]) : _records.NameAt(entry.Record);
 
-    private ReadOnlySpan<byte> NameOf(in OutOfLineValue outOfLine) => outOfLine.Name ?? _records.NameAt(outOfLine.Record);
+    private ReadOnlySpan<byte> NameOf(in OutOfLineValue outOfLine) =>
+        outOfLine.Name ?? _records.NameAt(outOfLine.Record);
 
     private RedisValue ValueIn(uint record)
     {
@@ -387,7 +388,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void UpdateMemory(ref OutOfLineValue outOfLine)
     {
-        long bytes = Unsafe.SizeOf<OutOfLineValue>() + HeapSize.Array(outOfLine.Name!.Length) + outOfLine.Value.MemoryBytes;
+        long bytes =
+            Unsafe.SizeOf<OutOfLineValue>() + HeapSize.Array(outOfLine.Name!.Length) + outOfLine.Value.MemoryBytes;
         _outOfLineBytes += bytes - outOfLine.Bytes;
         outOfLine.Bytes = bytes;
     }

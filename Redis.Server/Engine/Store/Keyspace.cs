@@ -565,7 +565,8 @@ internal sealed class Keyspace
     /// Finds or adds a key that is about to be overwritten, and returns its index. <paramref name="length"/> is the
     /// size of the new value, if known.
     /// </summary>
-    private int PrepareOverwrite(ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
+    private int PrepareOverwrite(
+        ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
     {
         int index = _keys.GetOrAdd(key, out bool existed, length);
         if (existed && AppearsAbsent(in _keys.EntryAt(index), index))

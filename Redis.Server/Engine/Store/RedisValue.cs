@@ -68,7 +68,8 @@ internal readonly struct RedisValue
 
     /// <summary>Creates a string from a copy of its packed form.</summary>
     public static RedisValue FromPacked(PackedValue packed) =>
-        packed.Kind == RecordKind.Integer ? FromInteger(PackedValue.ReadInteger(packed.Bytes)) : FromBytes(packed.Bytes);
+        packed.Kind == RecordKind.Integer
+            ? FromInteger(PackedValue.ReadInteger(packed.Bytes)) : FromBytes(packed.Bytes);
 
     /// <summary>Returns the value's encoding for a record.</summary>
     /// <param name="scratch">A buffer for a packed integer.</param>

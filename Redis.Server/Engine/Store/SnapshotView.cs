@@ -327,7 +327,9 @@ internal sealed class SnapshotView : IDisposable
 
     /// <summary>A key with a large value that is frozen and waits to be written.</summary>
     /// <param name="Section">The key's database.</param>
-    /// <param name="OriginalIndex">The key's original index, or -1 if the walk reached it and it is written in order.</param>
+    /// <param name="OriginalIndex">
+    /// The key's original index, or -1 if the walk reached it and it is written in order.
+    /// </param>
     /// <param name="Name">The key's name.</param>
     /// <param name="Value">The frozen collection, or none for a string.</param>
     /// <param name="Text">The frozen string, or null for a collection.</param>

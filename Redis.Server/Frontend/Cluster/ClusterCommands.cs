@@ -21,7 +21,8 @@ internal static class ClusterCommands
             SlotOwnershipCommand("slots", Topology(Slots)),
             SlotOwnershipCommand("shards", Topology(Shards)),
             SlotOwnershipCommand("nodes", Topology(Nodes)),
-            new LocalCommand("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, RequireMembership(Replicas)),
+            new LocalCommand(
+                "replicas", 3, Flags | CommandFlags.Admin, AclCategories.None, RequireMembership(Replicas)),
             new LocalCommand("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None, RequireMembership(Replicas)),
             SlotOwnershipCommand("info", Info),
             LocalCommand.ClientIndependent("myid", 2, Flags, AclCategories.None, ClientIndependent(MyId)),
@@ -387,7 +388,8 @@ internal static class ClusterCommands
     {
         SlotIndex index = IndexOf(client);
         index.Complete();
-        SlotStatistics.Reply(ShardsOf(client, group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
+        SlotStatistics.Reply(
+            ShardsOf(client, group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
             index, args, reply);
     }
 

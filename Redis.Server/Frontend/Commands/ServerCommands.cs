@@ -21,7 +21,8 @@ internal static class ServerCommands
         new LocalCommand("role", 1,
             CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
             AclCategories.Admin | AclCategories.Dangerous, Role),
-        LocalCommand.ClientIndependent("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, Lolwut),
+        LocalCommand.ClientIndependent(
+            "lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.None, Lolwut),
         new LocalCommand("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
             Shutdown),
     ];

@@ -28,7 +28,8 @@ internal static class SubscribeCommands
         {
             IsForbiddenInMulti = true,
             IsAllowedToSubscribers = true,
-            Traits = CommandTraits.TakesChannels | (kind == SubscriptionKind.Pattern ? CommandTraits.TakesChannelPatterns : 0),
+            Traits = CommandTraits.TakesChannels
+                | (kind == SubscriptionKind.Pattern ? CommandTraits.TakesChannelPatterns : 0),
         };
 
     private static LocalCommand UnsubscribeRow(

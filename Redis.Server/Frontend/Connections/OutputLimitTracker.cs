@@ -8,7 +8,8 @@ internal sealed class OutputLimitTracker
     private long _beyondSoftSince = -1;
 
     /// <summary>
-    /// Whether <paramref name="unsentBytes"/> bytes exceed the hard limit, or have exceeded the soft limit for too long.
+    /// Whether <paramref name="unsentBytes"/> bytes exceed the hard limit, or have exceeded the soft limit for too
+    /// long.
     /// </summary>
     public bool Exceeds(in OutputBufferLimit limit, long unsentBytes)
     {

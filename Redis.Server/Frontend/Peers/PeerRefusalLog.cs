@@ -30,7 +30,8 @@ internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, IL
     /// </summary>
     public void LogLogin(string address, string user)
     {
-        if (options.PeerCredentials is { } login && user == AclText.FromOption(login.User) && ShouldLog(HostOf(address)))
+        if (options.PeerCredentials is { } login && user == AclText.FromOption(login.User)
+            && ShouldLog(HostOf(address)))
         {
             logger.LogWarning(
                 "Refused a login as '{User}' from {Address}: wrong password. Nodes log in as this user, too: if it was one, set the same raft.cluster-password on all of them",

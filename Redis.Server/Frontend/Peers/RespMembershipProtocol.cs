@@ -93,7 +93,8 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         return reply.MovedTo is { } leader ? new(MembershipStatus.Redirect, leader)
             : LoginRefusal.IsLoginError(text) ? new(MembershipStatus.Denied, LoginRefusal.Explain(text))
             : IsErrorWithPrefix(reply, "ERR cluster name differs") ? new(MembershipStatus.Denied, text)
-            : IsErrorWithPrefix(reply, "ERR node id") || IsErrorWithPrefix(reply, "ERR invalid") || IsErrorWithPrefix(reply, "ERR address")
+            : IsErrorWithPrefix(reply, "ERR node id") || IsErrorWithPrefix(reply, "ERR invalid")
+                || IsErrorWithPrefix(reply, "ERR address")
                 ? new(MembershipStatus.Refused, text)
             : new(reply.IsOutcomeUnknown ? MembershipStatus.InDoubt : MembershipStatus.Retry, text);
     }

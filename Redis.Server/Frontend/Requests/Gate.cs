@@ -245,8 +245,11 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRemote && !hasIdempotencyToken)
             return OutOfMemoryReply.Build(services.Databases);
 
-        if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken && IsReadOnlyStateCurrent)
+        if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken
+            && IsReadOnlyStateCurrent)
+        {
             return ReadOnly;
+        }
 
         if (client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true })
         {
@@ -340,7 +343,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         }
     }
 
-    private void LogRefusedPeer(bool needsAuth) => services.PeerRefusalLog.LogHandshake(client.Session.Address, needsAuth
+    private void LogRefusedPeer(bool needsAuth) =>
+        services.PeerRefusalLog.LogHandshake(client.Session.Address, needsAuth
         ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
         : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
 }

@@ -53,7 +53,8 @@ internal static class OnceRules
     /// </summary>
     public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasIdempotencyToken
         && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }
-            || queued.Command.Has(CommandTraits.NodeLocalReply)).Command is { } other ? TokenNotAllowedError(other) : null;
+            || queued.Command.Has(CommandTraits.NodeLocalReply)).Command is { } other
+                ? TokenNotAllowedError(other) : null;
 
     private static byte[] TokenNotAllowedError(Command command) =>
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
@@ -75,7 +76,8 @@ internal static class OnceRules
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
         parser.Parse(frame.Span, out _);
-        return WithProtocol(client, FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], parser.Args(frame.Span), 0));
+        return WithProtocol(
+            client, FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], parser.Args(frame.Span), 0));
     }
 
     private static ReadOnlyMemory<byte> WithProtocol(ClientConnection client, ReadOnlyMemory<byte> frame)

@@ -26,7 +26,8 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
 
     public ScriptVerdict WaitForVerdict(long entry, int number) => answers.Await(entry, number);
 
-    public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) => answers.AwaitReply(entry, number, localReply);
+    public byte[]? WaitForLeaderReply(long entry, int number, byte[] localReply) =>
+        answers.AwaitReply(entry, number, localReply);
 
     public IReadOnlyList<byte[]> GetCommandArguments() => runner.GetRunningArguments();
 

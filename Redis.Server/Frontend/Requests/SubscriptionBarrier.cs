@@ -16,7 +16,8 @@ internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus conse
     /// <summary>Calls <paramref name="subscribe"/>, which writes the reply, when the subscription can begin.</summary>
     public void Add(ClientConnection client, Action<RespWriter> subscribe)
     {
-        _waiting.Add(new PendingSubscription(client, subscribe, Platform.TickCount + (long)timeout().TotalMilliseconds));
+        _waiting.Add(
+            new PendingSubscription(client, subscribe, Platform.TickCount + (long)timeout().TotalMilliseconds));
         _isAnyWaiting = true;
         RequestBarrier();
     }

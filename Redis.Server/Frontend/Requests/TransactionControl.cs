@@ -17,7 +17,8 @@ internal static class TransactionControl
     private static readonly byte[] WatchInside = "-ERR WATCH inside MULTI is not allowed\r\n"u8.ToArray();
     private static readonly byte[] ExecWithoutMulti = "-ERR EXEC without MULTI\r\n"u8.ToArray();
     private static readonly byte[] DiscardWithoutMulti = "-ERR DISCARD without MULTI\r\n"u8.ToArray();
-    private static readonly byte[] CrossSlotError = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"u8.ToArray();
+    private static readonly byte[] CrossSlotError =
+        "-CROSSSLOT Keys in request don't hash to the same slot\r\n"u8.ToArray();
     private static readonly byte[] Aborted =
         "-EXECABORT Transaction discarded because of previous errors.\r\n"u8.ToArray();
 
@@ -168,7 +169,8 @@ internal static class TransactionControl
                 UnblockEntry.RewriteQueued(client.Services, queue);
 
             ReadOnlyMemory<byte> payload = TransactionPayload.Build(
-                [.. queue.Frames.Select(queued => RedactForLog(client, queued.Command, queued.Frame))], conditions.Span);
+                [.. queue.Frames.Select(queued => RedactForLog(client, queued.Command, queued.Frame))],
+                conditions.Span);
             payload = queue.Token is { } token
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
             payload = queue.NeedsCallerRights ? AccessCheck.WithCallerRights(client, payload) : payload;

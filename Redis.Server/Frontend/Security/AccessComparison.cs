@@ -104,7 +104,8 @@ internal sealed class AccessComparison(
         _stricterPeers = stricter.Count > 0 ? stricter : null;
 
         // An operator changes one node after the other, so a difference counts only when two polls in a row find it.
-        Dictionary<int, string> lasting = found.Where(pair => _lastDifferences.GetValueOrDefault(pair.Key) == pair.Value)
+        Dictionary<int, string> lasting = found
+            .Where(pair => _lastDifferences.GetValueOrDefault(pair.Key) == pair.Value)
             .ToDictionary();
         foreach ((int id, string difference) in lasting)
         {

@@ -17,7 +17,9 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
     public IReadOnlyList<string> Words => [RequiresPassword ? Yes : No, Digest];
 
     /// <param name="users">The users of this node.</param>
-    /// <param name="raftOptions">Supplies raft.cluster-user. Only peers log in as that user, so the digest omits it.</param>
+    /// <param name="raftOptions">
+    /// Supplies raft.cluster-user. Only peers log in as that user, so the digest omits it.
+    /// </param>
     /// <param name="clusterId">Salts the digest.</param>
     /// <param name="requirePass">
     /// The hash of a password, or null. If given, the summary is computed as if requirepass were set to that password.

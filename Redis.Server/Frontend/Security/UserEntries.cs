@@ -150,7 +150,8 @@ internal sealed class UserEntries(UserDirectory users)
         {
             context.Reply.Error(AclRules.InvalidName);
         }
-        else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, FirstRule), out AclRights after) is { } error)
+        else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, FirstRule), out AclRights after)
+            is { } error)
         {
             // The entry has only password hashes; the client's node can put the typed password back into the error. It
             // must not do so for RAFT.ONCE, whose reply is stored and must be identical on all nodes.

@@ -19,7 +19,9 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     // Each group's token from the first HOLD. A group returns the same token until its slots change or keys migrate.
     private string[] _tokens = [];
 
-    /// <summary>The reason why <see cref="TryBegin"/> or <see cref="VerifyNothingMoved"/> last returned null or false.</summary>
+    /// <summary>
+    /// The reason why <see cref="TryBegin"/> or <see cref="VerifyNothingMoved"/> last returned null or false.
+    /// </summary>
     public string FailureReason { get; private set; } = "";
 
     /// <summary>Starts the pause, and returns each group's slots. Null while keys are still migrating.</summary>

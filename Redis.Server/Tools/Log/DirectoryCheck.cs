@@ -141,7 +141,8 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         SnapshotFields? fields;
         try
         {
-            RdbReader reader = new(file, new DataOptions()) { Loader = static () => new DiscardingKeyLoader(), KeepsKeys = false };
+            RdbReader reader =
+                new(file, new DataOptions()) { Loader = static () => new DiscardingKeyLoader(), KeepsKeys = false };
             reader.Load(new Databases());
             fields = SnapshotFields.Read(reader.Extras);
         }

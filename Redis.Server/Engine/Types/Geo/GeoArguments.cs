@@ -21,7 +21,8 @@ internal static class GeoArguments
         point = new GeoPoint(longitude, latitude);
         if (point.IsValid)
             return true;
-        context.Reply.Error($"ERR invalid longitude,latitude pair {FormatSixDecimals(longitude)},{FormatSixDecimals(latitude)}");
+        context.Reply.Error(
+            $"ERR invalid longitude,latitude pair {FormatSixDecimals(longitude)},{FormatSixDecimals(latitude)}");
         return false;
     }
 

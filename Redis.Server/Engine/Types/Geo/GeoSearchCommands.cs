@@ -138,7 +138,8 @@ internal static class GeoSearchCommands
 
         int Compare(GeoMatch a, GeoMatch b) => order * a.Distance.CompareTo(b.Distance);
 
-        int Settle(GeoMatch a, GeoMatch b) => Compare(a, b) is not 0 and int difference ? difference : a.DiscoveryOrder - b.DiscoveryOrder;
+        int Settle(GeoMatch a, GeoMatch b) =>
+            Compare(a, b) is not 0 and int difference ? difference : a.DiscoveryOrder - b.DiscoveryOrder;
     }
 
     private static void Reply(CommandContext context, GeoQuery query, ReadOnlySpan<GeoMatch> matches)

@@ -166,7 +166,8 @@ internal static class HashExpiryCommands
     /// Parses argument <paramref name="at"/> as an offset from <paramref name="from"/> in the given unit, and yields
     /// the absolute time. Returns false after replying with an error.
     /// </summary>
-    public static bool TryParseTime(CommandContext context, CommandArgs args, int at, long from, long unit, out long time)
+    public static bool TryParseTime(
+        CommandContext context, CommandArgs args, int at, long from, long unit, out long time)
     {
         if (!context.TryInteger(args[at], out time))
             return false;

@@ -259,8 +259,8 @@ internal static class HyperLogLogCommands
     }
 
     /// <summary>
-    /// Finds a HyperLogLog for writing; none if the key is absent. If the key is absent and <paramref name="errorIfAbsent"/>
-    /// is not empty, that error is written, but the result is still true.
+    /// Finds a HyperLogLog for writing; none if the key is absent. If the key is absent and
+    /// <paramref name="errorIfAbsent"/> is not empty, that error is written, but the result is still true.
     /// </summary>
     private static bool TryWrite(
         CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry,

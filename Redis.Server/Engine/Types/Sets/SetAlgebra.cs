@@ -94,7 +94,8 @@ internal static class SetAlgebra
         return true;
     }
 
-    private static void Store(CommandContext context, ReadOnlySpan<byte> key, SetValue result, ReadOnlySpan<byte> eventName)
+    private static void Store(
+        CommandContext context, ReadOnlySpan<byte> key, SetValue result, ReadOnlySpan<byte> eventName)
     {
         if (result.Count > 0)
         {

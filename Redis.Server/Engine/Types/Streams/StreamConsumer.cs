@@ -43,7 +43,8 @@ internal sealed class StreamConsumer : INamed
     public StreamConsumer Share(MemoryCounter memory)
     {
         memory.Bytes += MemoryBytes;
-        return new StreamConsumer(_name, Number, Pending.Share(memory)) { SeenTime = SeenTime, ActiveTime = ActiveTime };
+        return new StreamConsumer(_name, Number, Pending.Share(memory))
+            { SeenTime = SeenTime, ActiveTime = ActiveTime };
     }
 
     /// <summary>The empty value type of a table that is used as a set.</summary>

@@ -42,7 +42,8 @@ internal sealed class StreamGroup : INamed
         _memory = memory;
         _pending = other._pending.Share(memory);
         _consumers = new NameTable<StreamConsumer>(other._consumers.Select(consumer => consumer.Share(memory)));
-        _consumersByNumber = [.. other._consumersByNumber.Select(consumer => consumer is null ? null : _consumers.Find(consumer.Name))];
+        _consumersByNumber =
+            [.. other._consumersByNumber.Select(consumer => consumer is null ? null : _consumers.Find(consumer.Name))];
         _freeNumbers = new Stack<int>(other._freeNumbers);
         (LastDeliveredId, EntriesRead) = (other.LastDeliveredId, other.EntriesRead);
         (ReleasedCount, _lastReleaseSequence) = (other.ReleasedCount, other._lastReleaseSequence);
@@ -279,7 +280,8 @@ internal sealed class StreamGroup : INamed
     {
         Delivery delivery = _pending.ValueAt(place);
         return delivery.Consumer == NoOwner ? new PendingEntry(_pending.IdAt(place), null, 0, delivery.Count)
-            : new PendingEntry(_pending.IdAt(place), _consumersByNumber[delivery.Consumer], delivery.Time, delivery.Count);
+            : new PendingEntry(
+                _pending.IdAt(place), _consumersByNumber[delivery.Consumer], delivery.Time, delivery.Count);
     }
 
     /// <summary>

@@ -12,4 +12,5 @@ namespace Redis.Server.Engine;
 /// entry), because the header changes size when its counts do.
 /// </param>
 /// <param name="Removals">The stream's count of removed nodes when the mark was made.</param>
-internal readonly record struct StreamMark(StreamId Id, StreamId Node, IdPosition NodePosition, int Offset, long Removals);
+internal readonly record struct StreamMark(
+    StreamId Id, StreamId Node, IdPosition NodePosition, int Offset, long Removals);

@@ -39,7 +39,8 @@ internal sealed class FrozenString(byte[] bytes, int length)
     }
 
     /// <summary>Returns the next piece with its content from when the snapshot began.</summary>
-    public ReadOnlySpan<byte> Take() => _saved.Remove(_next, out byte[]? saved) ? Advance(saved) : Advance(Piece(_next));
+    public ReadOnlySpan<byte> Take() =>
+        _saved.Remove(_next, out byte[]? saved) ? Advance(saved) : Advance(Piece(_next));
 
     private ReadOnlySpan<byte> Advance(ReadOnlySpan<byte> piece)
     {

@@ -211,7 +211,8 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         string group = BackupName.ShortId(services.Host.Self.ClusterId);
         try
         {
-            return ArchiveName.ParseAll(store.List()).Exists(name => name.Group == group && name.Last >= checkpoint.Index)
+            return ArchiveName.ParseAll(store.List())
+                .Exists(name => name.Group == group && name.Last >= checkpoint.Index)
                 ? checkpoint : default;
         }
         catch (IOException)

@@ -18,7 +18,8 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         }));
 
     public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) =>
-        ArchiveName.ParseAll(_names).Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
+        ArchiveName.ParseAll(_names)
+            .Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
             .Select(file => new ReplayBase($"{file}", file.Last, file.To,
                 output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, output, stop))))
             .Concat(FindBackups(group, target).Take(BackupsToOffer));

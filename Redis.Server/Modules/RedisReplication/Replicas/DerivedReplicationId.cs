@@ -21,7 +21,8 @@ internal static class DerivedReplicationId
     /// <summary>Maps a replica's id to the feed's id if the replica has received its whole supplement.</summary>
     public static string Resolve(string replicaId, long offset, string replicationId) =>
         AreSame(replicaId, replicationId)
-            && long.TryParse(replicaId.AsSpan(CommonLength), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
+            && long.TryParse(
+                replicaId.AsSpan(CommonLength), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
                 out long end)
             && offset >= end ? replicationId : replicaId;
 }

@@ -57,5 +57,6 @@ internal sealed class ReplicaDescription
     public long SyncedOffset { get; set; } = -1;
 
     /// <summary>Whether it has acknowledged an offset.</summary>
-    public bool HasAcknowledgedOffset(long offset, bool isOnDisk) => HasAcknowledged && (isOnDisk ? SyncedOffset : Offset) >= offset;
+    public bool HasAcknowledgedOffset(long offset, bool isOnDisk) =>
+        HasAcknowledged && (isOnDisk ? SyncedOffset : Offset) >= offset;
 }

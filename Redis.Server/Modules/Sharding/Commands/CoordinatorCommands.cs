@@ -40,7 +40,8 @@ internal static class CoordinatorCommands
         Task<string?>? propagation = null;
         return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.HandOver).Text(target.Id),
             _ => propagation = sharding.Metadata.WaitForAllAsync(coordination.Position)).ConfigureAwait(false)
-            ?? (await propagation!.ConfigureAwait(false) is { } missing ? MetadataService.UnconfirmedChangeError(missing) : null);
+            ?? (await propagation!.ConfigureAwait(false) is { } missing
+                ? MetadataService.UnconfirmedChangeError(missing) : null);
     }
 
     /// <summary>TAKEOVER: makes this group the coordinator in place of a lost one.</summary>

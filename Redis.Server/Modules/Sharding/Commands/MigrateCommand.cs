@@ -14,7 +14,8 @@ internal static class MigrateCommand
     public static Command Row { get; } = new LocalCommand(
         "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
         Run,
-        Keys.At(KeyAt, MigratedKeyFlags), Keys.RangeAfterKeyword("KEYS", -2, -1, MigratedKeyFlags | KeyFlags.Incomplete))
+        Keys.At(KeyAt, MigratedKeyFlags),
+        Keys.RangeAfterKeyword("KEYS", -2, -1, MigratedKeyFlags | KeyFlags.Incomplete))
     { IsForbiddenInMulti = true, KeyParser = ParseKeys };
 
     /// <summary>

@@ -41,7 +41,8 @@ internal static class PeerCommands
     /// this group joins.
     /// </summary>
     public static bool Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply,
-        answer => answer.BulkString(new ShardWriter().Items(client.Services.Sharding.State.Items.ExportForMerge()).ToBase64()));
+        answer => answer.BulkString(
+            new ShardWriter().Items(client.Services.Sharding.State.Items.ExportForMerge()).ToBase64()));
 
     /// <summary>
     /// AWAIT position: a follower asks its leader to wait until all groups have the metadata changes up to a position.

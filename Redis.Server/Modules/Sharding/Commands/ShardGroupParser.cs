@@ -26,8 +26,10 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
                 ? $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})"
             : !ConfigTokenizer.IsSingleWord(id)
                 ? $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})"
-            : !TryParseCount(words[position + 1], out ranges) ? $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})"
-            : !TryParseCount(words[position + 2], out nodes) ? $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})"
+            : !TryParseCount(words[position + 1], out ranges)
+                ? $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})"
+            : !TryParseCount(words[position + 2], out nodes)
+                ? $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})"
             : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3
                 ? ShardGroupCommand.WrongArity
             : "";
@@ -36,7 +38,8 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         for (; ranges > 0 && error.Length == 0; ranges--, position += RangeLength)
         {
             error = TryParseRange(out SlotRange range)
-                ? "" : $"ERR failed to parse slot range ({ArgumentLabel(position)}:{ArgumentLabel(position + RangeLength - 1)})";
+                ? ""
+                : $"ERR failed to parse slot range ({ArgumentLabel(position)}:{ArgumentLabel(position + RangeLength - 1)})";
             slots.Add(range);
         }
 

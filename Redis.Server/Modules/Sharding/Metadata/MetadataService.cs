@@ -243,8 +243,8 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>
-    /// Polls <paramref name="describePending"/>, which describes what is still awaited. Completes with null once the function
-    /// returns null, or with its last description at the timeout.
+    /// Polls <paramref name="describePending"/>, which describes what is still awaited. Completes with null once the
+    /// function returns null, or with its last description at the timeout.
     /// </summary>
     private Task<string?> WaitAsync(TimeSpan timeout, Func<string?> describePending)
     {

@@ -43,7 +43,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     {
         string key = KeyOf(kind, name);
         if (Coordination.IsOrdered ? Coordination.AcceptsChanges
-            : state.HasOthers && Coordination.IsGossiping && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
+            : state.HasOthers && Coordination.IsGossiping
+                && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
         {
             Record(key, context.Now, repeats: Coordination.IsOrdered ? (state.Table?.Groups.Count ?? 1) - 1 : 0);
         }
@@ -273,7 +274,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             long stamp = _changes.GetValueOrDefault(KeyOf(SharedItemKind.Library, rival)).Stamp;
             string loser = stamp < item.Version ? rival : item.Name;
             Scripts.Libraries.Delete(loser);
-            _changes[KeyOf(SharedItemKind.Library, loser)] = new Change(Math.Min(stamp, item.Version) + 1, 0, Repeats: 1);
+            _changes[KeyOf(SharedItemKind.Library, loser)] =
+                new Change(Math.Min(stamp, item.Version) + 1, 0, Repeats: 1);
             if (loser == item.Name)
                 break;
         }
@@ -283,6 +285,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     /// <param name="Stamp">Decides conflicts in gossip, and when a group joins.</param>
     /// <param name="Version">The value of <see cref="Latest"/> after the change; 0 for a gossiped one.</param>
-    /// <param name="Repeats">How many identical commands may still succeed (<see cref="TryConsumeExpectedRepeat"/>).</param>
+    /// <param name="Repeats">
+    /// How many identical commands may still succeed (<see cref="TryConsumeExpectedRepeat"/>).
+    /// </param>
     private readonly record struct Change(long Stamp, long Version, int Repeats);
 }

@@ -179,7 +179,8 @@ internal sealed class KeyMigration(
             {
                 await applyLoop.RunAsync(() =>
                     (chunk, isBroken, isReady) =
-                        (copy.Next(), copy.IsBroken, copy.HasReturnedAllChunks && copy.PendingCommandCount == 0)).ConfigureAwait(false);
+                        (copy.Next(), copy.IsBroken, copy.HasReturnedAllChunks && copy.PendingCommandCount == 0))
+                            .ConfigureAwait(false);
                 if (isBroken)
                     return null;
 

@@ -56,7 +56,8 @@ internal sealed class LiveCopy : IDisposable
     {
         _output.Clear();
         HasReturnedAllChunks = HasReturnedAllChunks || !_chunks!.MoveNext();
-        while (HasReturnedAllChunks && _output.Length < ValueCommands.PieceBytes && _changes.TryDequeue(out byte[]? change))
+        while (HasReturnedAllChunks && _output.Length < ValueCommands.PieceBytes
+            && _changes.TryDequeue(out byte[]? change))
         {
             _output.Raw(change);
             _backlogBytes -= change.Length;
@@ -133,7 +134,8 @@ internal sealed class LiveCopy : IDisposable
         // then expire early, and the next replayed command would recreate it. Commands that only set the expiry time
         // are not queued, because Last sends the final expiry time.
         bool setsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
-        IsBroken |= _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry);
+        IsBroken |=
+            _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry);
         if (!setsExpiry)
         {
             _changes.Enqueue(args.Frame.ToArray());

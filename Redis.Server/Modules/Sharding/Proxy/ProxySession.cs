@@ -10,7 +10,8 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="Watching">For WATCH, the set of watched keys to which the command adds.</param>
 /// <param name="Watched">For EXEC, the set of watched keys on which the transaction depends.</param>
 internal readonly record struct ProxyCandidate(
-    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long StreamNumber, bool MayWait, WatchSet? Watching, WatchSet? Watched)
+    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long StreamNumber, bool MayWait, WatchSet? Watching,
+    WatchSet? Watched)
 {
     public static ProxyCandidate Create(RequestStream stream, ClientRequest request)
     {

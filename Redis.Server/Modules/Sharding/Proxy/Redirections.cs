@@ -23,8 +23,11 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// <inheritdoc cref="IShardRouter.TryRedirect"/>
     public bool TryFollow(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload)
     {
-        if (stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsRetryable(refusal) || stream.Head is not { } head)
+        if (stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsRetryable(refusal)
+            || stream.Head is not { } head)
+        {
             return false;
+        }
 
         RoutingState routing = stream.Routing;
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;

@@ -71,7 +71,8 @@ internal sealed class RelayedReplies(CommandContext context)
     /// </summary>
     private void InvalidateReads(TrackingSession session, ReadOnlySpan<byte> payload)
     {
-        session.HasCachingCommand = false; // CLIENT CACHING applied to this request, so the next one must not inherit it
+        // CLIENT CACHING applied to this request, so the next one must not inherit it.
+        session.HasCachingCommand = false;
         _commands.ForEach(payload, (command, args) =>
         {
             if (command is ScriptCommand || (command.Has(CommandFlags.ReadOnly) && !command.Has(CommandFlags.PubSub)))
