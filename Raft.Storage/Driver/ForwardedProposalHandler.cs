@@ -19,14 +19,14 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
     /// <param name="server">This node's server.</param>
     /// <param name="log">Its log.</param>
     /// <param name="from">The sender.</param>
-    /// <param name="reader">Positioned after the frame's header.</param>
+    /// <param name="reader">Positioned at the frame's <see cref="ForwardingHead"/>.</param>
     /// <param name="mayKeep">Whether the frame's bytes stay valid after the call.</param>
     public bool Receive(RaftServer server, RaftLog log, int from, ref ByteReader reader, bool mayKeep)
     {
-        (ForwardingHead head, int count) = ForwardingCodec.ReadHead(ref reader);
+        (ForwardingHead frame, int count) = ForwardingCodec.ReadHead(ref reader);
         // A deposed leader drops the frame; the sender retries with the next leader.
-        if (server.Role != RaftRole.Leader || head.Term != server.Term
-            || _deduplicator.Begin(head.Term, head.Session, head.Oldest, head.IsFirst) is not { } session)
+        if (server.Role != RaftRole.Leader || frame.Term != server.Term
+            || _deduplicator.Begin(frame.Term, frame.Session, frame.Oldest, frame.IsFirst) is not { } session)
         {
             return false;
         }
@@ -39,7 +39,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             if (!session.IsNew(number, out byte earlierRefusal))
             {
                 if (earlierRefusal != 0)
-                    Refuse(from, head.Session, number, (ProposalRefusal)earlierRefusal);
+                    Refuse(from, frame.Session, number, (ProposalRefusal)earlierRefusal);
 
                 continue;
             }
@@ -53,7 +53,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
                 continue;
             }
 
-            Refuse(from, head.Session, number, reason);
+            Refuse(from, frame.Session, number, reason);
             if (reason == ProposalRefusal.Deferred)
             {
                 session.IsOpen = false;
@@ -72,7 +72,10 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
     /// </summary>
     public void AwaitCommit(int node, EntryId entry) => _awaited[node] = entry.Index;
 
-    /// <summary>Called after each input: sends a new commit index to the followers that wait for it.</summary>
+    /// <summary>
+    /// Sends a new commit index to the followers that wait for it. Called each time the Raft server has processed a
+    /// message, a timer tick or another event.
+    /// </summary>
     public void SendCommitIndex(RaftServer server)
     {
         if (_awaited.Count == 0)

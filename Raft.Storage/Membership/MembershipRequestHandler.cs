@@ -139,7 +139,7 @@ internal sealed class MembershipRequestHandler(
         if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
             return;
 
-        (int wanted, string address) = (request.NodeId, request.Address);
+        (int requestedId, string address) = (request.NodeId, request.Address);
         Member[] registered = [];
         int id = 0;
         _ = ChangeAsync(CheckAsync(), Admit, () => Done(id), reply);
@@ -151,13 +151,13 @@ internal sealed class MembershipRequestHandler(
 
             ClusterConfiguration members = context.Configuration;
             Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
-            Member[] vacant = [.. members.Members.Where(IsIdClaimable)];
-            bool[] matches = await Task.WhenAll(vacant.Select(
+            Member[] claimable = [.. members.Members.Where(IsIdClaimable)];
+            bool[] matches = await Task.WhenAll(claimable.Select(
                 member => verifier.IsSameNodeAsync(member.Address, address, instance))).ConfigureAwait(false);
-            registered = [.. vacant.Where((_, i) => matches[i])];
-            if (wanted > 0 && registered.All(member => member.Id != wanted))
+            registered = [.. claimable.Where((_, i) => matches[i])];
+            if (requestedId > 0 && registered.All(member => member.Id != requestedId))
             {
-                if (members.UsedIds.Contains(wanted))
+                if (members.UsedIds.Contains(requestedId))
                     return IdUsed;
 
                 if (Array.Find(registered, member => member.Role == MemberRole.Learner) is { } learner)
@@ -173,14 +173,14 @@ internal sealed class MembershipRequestHandler(
         ProposeResult Admit(RaftServer server, out EntryId entry)
         {
             // Search again: an earlier request of the same node may have added it during the check.
-            Member? own = server.Configuration.Members
-                .Where(member => IsIdClaimable(member) && (wanted == 0 || member.Id == wanted)
+            Member? existing = server.Configuration.Members
+                .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId)
                     && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
                 .MinBy(member => member.Role != MemberRole.Learner);
-            id = own?.Id ?? IdFor(server, request);
+            id = existing?.Id ?? IdFor(server, request);
 
             // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
-            return own is null
+            return existing is null
                 ? server.AddMember(id, address, request.Role, out entry)
                 : server.MoveMember(id, address, out entry);
         }

@@ -6,6 +6,6 @@ internal static class SecurityParts
     extension(CommandContext context)
     {
         /// <summary>The cache of caller permissions parsed from log entries.</summary>
-        public CallerCache CallerRights => context.Parts.Get(static own => new CallerCache(own));
+        public CallerCache CallerRights => context.Parts.Get(static ownerContext => new CallerCache(ownerContext));
     }
 }

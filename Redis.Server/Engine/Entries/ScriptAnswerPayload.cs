@@ -3,10 +3,11 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The leader's answer to a query of a running script: whether a long-running script may continue, or the reply to a
-/// node-local command such as INFO. Layout: kind, the script's log index (8 bytes, little-endian), the query's sequence
-/// number within the script (4), verdict (1), reply (the rest). If the log has several answers to a query, the first
-/// wins.
+/// A log entry with the leader's answer to a query. Every node runs a script, and must get the same result. So where
+/// the result would depend on the node, the script engine waits for the leader's answer: whether a long-running script
+/// may continue, or the reply to a node-local command such as INFO. Layout: kind, the script's log index (8 bytes,
+/// little-endian), the query's sequence number within the script (4), verdict (1), reply (the rest). If the log has
+/// several answers to a query, the first wins.
 /// </summary>
 internal static class ScriptAnswerPayload
 {
@@ -23,6 +24,7 @@ internal static class ScriptAnswerPayload
         return payload;
     }
 
+    /// <summary>Returns the script's log index, the query's sequence number and the verdict.</summary>
     public static (long Entry, int Number, ScriptVerdict Verdict) Read(ReadOnlySpan<byte> payload)
     {
         PayloadReader reader = new(payload, 1);

@@ -1,7 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// EXPIRE, TTL and related commands. Expiry times are stored as absolute milliseconds of cluster time.
+/// EXPIRE, TTL and related commands. Expiry times are stored as absolute milliseconds of cluster time. Writes count
+/// from <see cref="CommandContext.Now"/>, the timestamp of the log entry, so that all nodes store the same time. TTL
+/// counts from <see cref="CommandContext.TimeOfDay"/>, which for a read advances even while the log is idle.
 /// </summary>
 internal static class ExpireCommands
 {
@@ -88,6 +90,8 @@ internal static class ExpireCommands
             return;
         }
 
+        // The cutoff is the current time, except for commands replicated from an upstream Redis: for those, no time
+        // counts as past, because the upstream server sends a DEL when the key expires.
         if (at <= context.ExpiryCutoff)
         {
             keyspace.Remove(key);

@@ -1,8 +1,10 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Implements <c>RAFT.ANSWERS records</c>, which imports the stored RAFT.ONCE replies for slots that migrate to this
-/// group.
+/// Implements the internal command <c>RAFT.ANSWERS records</c>. RAFT.ONCE stores the reply to a request, so that a
+/// retry gets that reply instead of running again. When slots migrate, the source group sends their stored replies to
+/// the target group with this command, so that the target recognizes retries too. The argument holds the serialized
+/// replies.
 /// </summary>
 internal static class ImportRepliesCommand
 {

@@ -91,7 +91,7 @@ internal abstract class HashTable<TItem>
         // Bit i is set while the lookup of hashes[i] still has a chain entry to examine.
         uint pending = 0;
         for (int i = 0; i < hashes.Length; i++)
-            pending |= Approach(links[i]) << i;
+            pending |= PrefetchLinked(links[i]) << i;
         while (pending != 0)
         {
             uint left = pending;
@@ -100,11 +100,12 @@ internal abstract class HashTable<TItem>
                 int i = System.Numerics.BitOperations.TrailingZeroCount(left);
                 ref Entry entry = ref At(links[i] - 1);
                 if (entry.Hash != hashes[i])
-                    pending |= Approach(links[i] = entry.Next) << i;
+                    pending |= PrefetchLinked(links[i] = entry.Next) << i;
             }
         }
 
-        uint Approach(int link)
+        // Prefetches the entry that a link points to. Returns 1 if there is such an entry, and 0 at the end of a chain.
+        uint PrefetchLinked(int link)
         {
             if (link == 0)
                 return 0;

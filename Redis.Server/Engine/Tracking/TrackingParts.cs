@@ -6,10 +6,10 @@ internal static class TrackingParts
     extension(CommandContext context)
     {
         /// <summary>This node's tracking table.</summary>
-        public Invalidations Invalidations => context.Parts.Get(static own =>
+        public Invalidations Invalidations => context.Parts.Get(static ownerContext =>
         {
-            Invalidations invalidations = new(own.Databases);
-            own.Flushed = () => invalidations.FlushOwnChanges(beforeReply: true);
+            Invalidations invalidations = new(ownerContext.Databases);
+            ownerContext.Flushed = () => invalidations.FlushOwnChanges(beforeReply: true);
             return invalidations;
         });
     }

@@ -15,7 +15,8 @@ internal readonly record struct NodeView(string Id, string Address, bool IsLeade
 }
 
 /// <summary>
-/// A group as CLUSTER shows it, the leader first. This node's own group has the members of Raft's configuration.
+/// A shard group as the CLUSTER commands show it. The leader is first in the list of nodes. For this node's own group,
+/// that list is taken from the Raft configuration, not from the table of groups.
 /// </summary>
 internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IReadOnlyList<NodeView> Nodes, bool IsOwn)
 {
@@ -27,15 +28,15 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
     public IEnumerable<SlotRange> VisibleRanges => Ranges.Where(range => range.Role != SlotRole.Importing);
 
     /// <summary>The slots of this node's group.</summary>
-    public static IReadOnlyList<SlotRange> RangesOf(ITopology? table) => table?.Own.Ranges ?? All;
+    public static IReadOnlyList<SlotRange> RangesOf(ITopology? topology) => topology?.Own.Ranges ?? All;
 
     /// <summary>All groups, ordered by id.</summary>
-    public static IReadOnlyList<ShardView> Of(GroupView group, ITopology? table, PeerMesh mesh)
+    public static IReadOnlyList<ShardView> Of(GroupView group, ITopology? topology, PeerMesh mesh)
     {
         ShardView own = new(
-            group.ClusterId, RangesOf(table), [.. group.LeaderFirst.Select(member => Of(group, member, mesh))],
+            group.ClusterId, RangesOf(topology), [.. group.LeaderFirst.Select(member => Of(group, member, mesh))],
             IsOwn: true);
-        IEnumerable<ShardView> others = table?.Groups.Where(other => other.Id != group.ClusterId).Select(Of) ?? [];
+        IEnumerable<ShardView> others = topology?.Groups.Where(other => other.Id != group.ClusterId).Select(Of) ?? [];
         return [.. others.Append(own).OrderBy(shard => shard.Id, StringComparer.Ordinal)];
     }
 

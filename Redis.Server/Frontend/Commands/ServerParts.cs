@@ -5,9 +5,10 @@ internal static class ServerParts
 {
     extension(ClientServices services)
     {
-        public ServerInfo Info => services.Parts.Get(static own => new ServerInfo(own));
+        public ServerInfo Info => services.Parts.Get(static ownerServices => new ServerInfo(ownerServices));
 
         public ServerSampler Sampler => services.Parts.Get(
-            static own => new ServerSampler(own.Clients, own.Meter, () => own.UsedMemory));
+            static ownerServices =>
+                new ServerSampler(ownerServices.Clients, ownerServices.Meter, () => ownerServices.UsedMemory));
     }
 }

@@ -65,8 +65,8 @@ internal sealed class ClientConnection
         (_socket.Transport.IsEncrypted, _socket.Transport.HasPeerCertificate);
 
     /// <summary>
-    /// The database of the next request to be staged. Network thread only. <see cref="RequestStream.Database"/> takes
-    /// the same value later, once the earlier requests have run.
+    /// The database of the next request that is queued for execution. Network thread only.
+    /// <see cref="RequestStream.Database"/> takes the same value later, once the earlier requests have run.
     /// </summary>
     public int NextDatabase { get; set; }
 
@@ -234,7 +234,7 @@ internal sealed class ClientConnection
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
     public void LogOutOfMemory(string purpose) => _services.Logger.LogWarning(
-        "Client {Id} at {Address} closed: this node has no memory left for its {Something}. INFO memory shows what it may use as total_system_memory",
+        "Client {Id} at {Address} closed: this node has no memory left for its {Purpose}. INFO memory shows what it may use as total_system_memory",
         Session.Id, Session.Address, purpose);
 
     /// <summary>Closes the connection because a request exceeds client-query-buffer-limit.</summary>

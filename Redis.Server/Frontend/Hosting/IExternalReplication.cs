@@ -22,7 +22,8 @@ internal sealed record ReplicationOffsets(
 
 /// <summary>
 /// Replication with servers outside the Raft group, which a module may provide. INFO replication, ROLE and WAIT report
-/// these servers together with the group's members. Apply thread only, unless a member says otherwise.
+/// these servers together with the group's members. Apply thread only, except where a method or property is documented
+/// otherwise.
 /// </summary>
 internal interface IExternalReplication
 {

@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The node that the frontend and the modules run on: its Raft member, apply loop and peers. Members may be used from
-/// any thread unless they say otherwise.
+/// The node that the frontend and the modules run on: its Raft member, apply loop and peers. The methods and properties
+/// are thread-safe, except where documented otherwise.
 /// </summary>
 internal interface IServerHost : IRequestHost
 {

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// Replaces the whole dataset with an RDB file that arrives in log entries: a full sync from an upstream Redis, or a
 /// backup. The file is loaded into separate databases, and a single entry swaps them in, so readers never see a partial
 /// dataset. Clients cannot write during the load, or while the cluster replicates from an upstream server, because
-/// their writes would be lost. Apply thread only, unless a member says otherwise.
+/// their writes would be lost. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
 internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, IWriteGuard
 {

@@ -345,6 +345,6 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
 
     private void LogRefusedPeer(bool needsAuth) =>
         services.PeerRefusalLog.LogHandshake(client.Session.Address, needsAuth
-        ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
-        : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
+            ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
+            : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
 }

@@ -5,19 +5,20 @@ internal static class ReplicationParts
 {
     extension(ServerOptions options)
     {
-        public ReplicationOptions Replication => options.Parts.Get(static own => new ReplicationOptions(own.Table));
+        public ReplicationOptions Replication =>
+            options.Parts.Get(static ownerOptions => new ReplicationOptions(ownerOptions.Table));
     }
 
     extension(CommandContext context)
     {
-        public SourceState SourceState => context.Parts.Get(static own => new SourceState(own));
+        public SourceState SourceState => context.Parts.Get(static ownerContext => new SourceState(ownerContext));
 
-        public ReplicaFeed ReplicaFeed => context.Parts.Get(static own => new ReplicaFeed(own));
+        public ReplicaFeed ReplicaFeed => context.Parts.Get(static ownerContext => new ReplicaFeed(ownerContext));
     }
 
     extension(ClientServices services)
     {
-        public Replicas Replicas => services.Parts.Get(static own => new Replicas(own));
+        public Replicas Replicas => services.Parts.Get(static ownerServices => new Replicas(ownerServices));
     }
 
     extension(ClientSession session)

@@ -203,7 +203,7 @@ internal static class HashFieldCommands
         if (numFieldsIndex + 2 >= args.Count)
             return Fail(context, WrongArity);
         return context.TryInteger(
-            args[numFieldsIndex], 1, int.MaxValue, out long pairs, "ERR invalid number of fields"u8)
+                args[numFieldsIndex], 1, int.MaxValue, out long pairs, "ERR invalid number of fields"u8)
             && (pairs * 2 == args.Count - numFieldsIndex - 1 || Fail(context, WrongArity));
     }
 

@@ -20,6 +20,8 @@ internal sealed class StreamValue : RedisObject
     private readonly NameTable<StreamGroup> _groups;
     private int _count;
     private long _nodeBytes;
+
+    // Counts the nodes removed so far. A saved position is valid only while this count is unchanged.
     private long _removals;
 
     public StreamValue()
@@ -169,15 +171,18 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The entries that are new to a group.</summary>
     public StreamCursor UndeliveredTo(StreamGroup group)
     {
-        StreamMark mark = group.LastDeliveredMark;
+        StreamMark saved = group.LastDeliveredMark;
         if (!group.LastDeliveredId.TryNext(out StreamId first))
             return Range(StreamId.Max, StreamId.Min);
-        return mark.Id == group.LastDeliveredId && mark.Removals == _removals
-            && _nodes.IsAt(mark.NodePosition, mark.Node)
-            ? new StreamCursor(_nodes, first, mark) : Range(first, StreamId.Max);
+        return saved.Id == group.LastDeliveredId && saved.Removals == _removals
+            && _nodes.IsAt(saved.NodePosition, saved.Node)
+            ? new StreamCursor(_nodes, first, saved) : Range(first, StreamId.Max);
     }
 
-    /// <summary>Skips the fields of a cursor's current entry and returns a mark for it.</summary>
+    /// <summary>
+    /// Skips the fields of a cursor's current entry and returns the entry's position, from which a later read can
+    /// resume without scanning the node.
+    /// </summary>
     public StreamMark Mark(ref StreamCursor at) => at.Mark(_removals);
 
     /// <summary>The entries between two ids, inclusive, newest first.</summary>
@@ -454,17 +459,17 @@ internal sealed class StreamValue : RedisObject
     {
         IdPosition first = _nodes.First;
         ref StreamNode node = ref NodeForWrite(first);
-        int marked = 0;
-        for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext() && at.Node == first; marked++)
+        int deletedCount = 0;
+        for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext() && at.Node == first; deletedCount++)
         {
-            if (rule.MaxLength >= 0 ? _count - marked <= rule.MaxLength : at.Id >= rule.MinId)
+            if (rule.MaxLength >= 0 ? _count - deletedCount <= rule.MaxLength : at.Id >= rule.MinId)
                 break;
             node.MarkDeleted(at.Position);
             removed?.Add(at.Id);
         }
 
-        node.CountDeleted(marked);
+        node.CountDeleted(deletedCount);
         _nodeBytes += node.MemoryBytes;
-        _count -= marked;
+        _count -= deletedCount;
     }
 }

@@ -6,12 +6,12 @@ internal static class BackupParts
     extension(CommandContext context)
     {
         /// <summary>The restore in progress, if any.</summary>
-        public Restoring Restoring => context.Parts.Get(static own => new Restoring(own));
+        public Restoring Restoring => context.Parts.Get(static ownerContext => new Restoring(ownerContext));
 
         /// <summary>The time of the last backup, and the lease for the next.</summary>
-        public BackupTimes BackupTimes => context.Parts.Get(static own => new BackupTimes(own));
+        public BackupTimes BackupTimes => context.Parts.Get(static ownerContext => new BackupTimes(ownerContext));
 
         /// <summary>How far the log is archived.</summary>
-        public ArchiveState Archive => context.Parts.Get(static own => new ArchiveState(own));
+        public ArchiveState Archive => context.Parts.Get(static ownerContext => new ArchiveState(ownerContext));
     }
 }

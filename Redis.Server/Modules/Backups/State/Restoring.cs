@@ -15,7 +15,7 @@ internal sealed record RestoreProgress(long Received, long ActiveAt)
 
 /// <summary>
 /// The replicated state of a restore. The backup's RDB file arrives in log entries, and replaces the data only when it
-/// is complete. Apply thread only, unless a member says otherwise.
+/// is complete. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
 internal sealed class Restoring(CommandContext context)
 {

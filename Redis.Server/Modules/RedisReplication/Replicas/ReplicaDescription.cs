@@ -56,7 +56,10 @@ internal sealed class ReplicaDescription
     /// <summary>The offset that it has synced to disk; -1 if it does not report one, as before Redis 7.2.</summary>
     public long SyncedOffset { get; set; } = -1;
 
-    /// <summary>Whether it has acknowledged an offset.</summary>
+    /// <summary>
+    /// Whether the replica has confirmed that it has received the stream up to the given offset or, if <c>isOnDisk</c>
+    /// is set, that it has synced the stream to disk up to that offset.
+    /// </summary>
     public bool HasAcknowledgedOffset(long offset, bool isOnDisk) =>
         HasAcknowledged && (isOnDisk ? SyncedOffset : Offset) >= offset;
 }

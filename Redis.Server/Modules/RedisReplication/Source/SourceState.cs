@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>
 /// The replicated state of the cluster as a replica of an upstream Redis. The choice of source, its RDB file and its
 /// commands all arrive as log entries. Every node therefore knows the applied offset, and a new leader resumes from
-/// there without applying anything twice. Apply thread only, unless a member says otherwise.
+/// there without applying anything twice. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
 internal sealed class SourceState(CommandContext context) : ISnapshotPart
 {

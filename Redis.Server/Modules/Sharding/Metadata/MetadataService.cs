@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// The leader's part of the metadata protocol (<see cref="Coordination"/>). It keeps a messenger to every other group,
 /// proposes the entries that their digests call for, and delays the reply to a metadata change until all groups have
-/// committed that change. Apply thread only, unless a member says otherwise.
+/// committed that change. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
 internal sealed class MetadataService : IDisposable
 {

@@ -20,8 +20,8 @@ internal enum Fence : byte
 }
 
 /// <summary>
-/// The module's replicated state: the table of groups, the keys in migration, and the metadata that groups share.
-/// Apply thread only, unless a member says otherwise.
+/// The sharding module's replicated state: the table of groups, the keys in migration, and the metadata that groups
+/// share. Apply thread only, except for the properties documented as thread-safe.
 /// </summary>
 internal sealed class ShardState : ISnapshotPart
 {
@@ -88,6 +88,7 @@ internal sealed class ShardState : ISnapshotPart
 
     public Coordination Coordination { get; }
 
+    /// <summary>The ACL users, function libraries and scripts, which all groups share.</summary>
     public SharedItems Items { get; }
 
     public PublishedMessages Messages { get; }
@@ -100,8 +101,10 @@ internal sealed class ShardState : ISnapshotPart
 
     private bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
 
+    /// <summary>Whether the group version is high enough for the table to store a version per slot.</summary>
     private bool HasSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
+    /// <summary>Whether the group version is high enough for the full <see cref="Fence"/> rules.</summary>
     private bool HasFences => _context.Version >= GroupVersion.OrderedMetadata;
 
     /// <summary>Applies an entry written by <see cref="ShardWriter"/>.</summary>
@@ -139,7 +142,10 @@ internal sealed class ShardState : ISnapshotPart
         Changed?.Invoke();
     }
 
-    /// <summary>The previous leader cannot finish its migration, so its keys are unlocked.</summary>
+    /// <summary>
+    /// Unlocks the keys that the previous leader was migrating, because that leader cannot finish. The keys stay marked
+    /// as "in doubt": the target group may or may not have a copy of them.
+    /// </summary>
     public void BeginTerm() => Moving.Release(null, isInDoubt: true);
 
     /// <summary>Begins to copy a large value as of the last entry. Null if it is absent or cannot be split.</summary>
@@ -176,7 +182,9 @@ internal sealed class ShardState : ISnapshotPart
             return;
 
         Read(extras);
-        _imports.Clear(); // the import numbers come from the log of a group that may no longer exist
+        // The latest import of each slot is identified by an entry in the log of the source group, which may no longer
+        // exist.
+        _imports.Clear();
         Moving.Release(null, isInDoubt: true);
         Moving.RetainMigrating(table);
     }
@@ -185,7 +193,8 @@ internal sealed class ShardState : ISnapshotPart
         ShardTable.ForSingleGroup(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
 
     /// <summary>
-    /// Loads the migrating keys and the import numbers from an RDB file, and returns the other values stored there.
+    /// Loads the migrating keys and the id of each slot's latest import from an RDB file, and returns the other values
+    /// stored there.
     /// </summary>
     private (long Revision, ShardTable? Table, Fence Fence) Read(RdbExtras extras)
     {
@@ -259,6 +268,9 @@ internal sealed class ShardState : ISnapshotPart
         return next == known ? "" : SetTable(next, isRemote: true);
     }
 
+    /// <summary>
+    /// Records that the group with the given id was restored from a snapshot and now has the id of its successor.
+    /// </summary>
     private string Succeed(ShardTable known, string id, string successor)
     {
         if (id == known.Own.Id && HasOthers)
@@ -268,7 +280,7 @@ internal sealed class ShardState : ISnapshotPart
             Fence = Fence.Restored;
             RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
             if (HasFences)
-                Moving.Clear(); // keys in doubt would keep the migration from being reverted
+                Moving.Clear(); // a migration cannot be reverted while keys are marked as possibly copied to the target
         }
 
         return SetTable(TableMerge.Succeed(known, id, successor, resetsNodes: HasFences), isRemote: true);
@@ -286,6 +298,8 @@ internal sealed class ShardState : ISnapshotPart
         if (id == _table?.Own.Id)
         {
             OnLocalChange();
+            // The node list's version only reuses the type EntryId: its Term is not a Raft term but a counter, or a
+            // clock time while some group runs release 0.2.0.
             long next = Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1);
             version = HasSlotVersions ? new EntryId(next, _context.Entry.Index) : _context.Entry.Id;
         }
