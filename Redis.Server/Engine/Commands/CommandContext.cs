@@ -126,7 +126,7 @@ internal sealed class CommandContext
     public long Now => Databases.Now;
 
     /// <summary>
-    /// Keys whose expiry time is at most this count as expired (<see cref="Databases.ExpiryCutoff"/>).
+    /// Keys that expire before this time count as expired (<see cref="Databases.ExpiryCutoff"/>).
     /// </summary>
     public long ExpiryCutoff => Databases.ExpiryCutoff;
 
