@@ -272,6 +272,154 @@ internal sealed class CoordinatorTests
         Assert.That(_shards[1].State.Table!.PlaceOf(SlotOfB), Is.EqualTo(SlotPlace.Here));
     }
 
+    [Test]
+    public void AGroupThatMissedTheEndOfItsLastMoveDoesNotUndoARevocation(
+        [Values("TAKEOVER", "REPLACE", "REPLACE, TAKEOVER")] string commands)
+    {
+        Start("0:16382", "16383");
+        (SimulatedShard staying, SimulatedShard emptied) = (_shards[0], _shards[1]);
+        _shards.Reshard([16383], to: 0,
+            isInterrupted: () => emptied.State.Table!.PlaceOf(16383) == SlotPlace.Migrating);
+        _shards.Cut(0, 1);
+        Assert.That(staying.Call(Replace((0, "0 16383"), (1, ""))), Is.EqualTo("OK"));
+        _shards.Cluster.RunFor(20_000);
+        Assert.That(staying.Call("ACL DELUSER bob"), Is.EqualTo("1"));
+
+        if (commands != "TAKEOVER")
+        {
+            Assert.That(emptied.Call(commands == "REPLACE" ? Replace((1, "0 16383"))
+                : Replace((0, "0 16382"), (1, "16383 16383"))), Is.EqualTo("OK"));
+        }
+
+        if (commands != "REPLACE")
+            Assert.That(emptied.Call("RAFT.SHARDGROUP TAKEOVER"), Does.StartWith("-ERR"));
+
+        _shards.Cluster.Network.Heal();
+        emptied.Call(Replace((0, "0 16383"), (1, "")));
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void ARemovedGroupThatServedAloneDoesNotOutrankItsCluster()
+    {
+        Start("0:16382", "16383");
+        Assert.That(_shards.Reshard([16383], to: 0));
+        Assert.That(_shards[0].Call(Replace((0, "0 16383"))), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call(Replace((1, "0 16383"))), Is.EqualTo("OK"));
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Is.EqualTo("1"));
+
+        foreach (SimulatedShard group in _shards.Groups)
+            Assert.That(group.Call(Replace((0, "0 16383"), (1, ""))), Is.EqualTo("OK"));
+
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void AResumedGroupTakesOverOnlyOnceItHasCaughtUp([Values] bool isByReplace)
+    {
+        RestoreAfterRevocation();
+        Assert.That(_shards[1].Call(isByReplace ? Replace((0, "0 4999"), (1, "5000 9999"), (2, "10000 16383"))
+            : "RAFT.SHARDGROUP RESUME"), Is.EqualTo("OK"));
+        _shards[1].TakeSnapshot();
+        _shards[1].Nodes[0].Restart();
+
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Does.StartWith("-ERR this shard group may lack"));
+        _shards[0].Start();
+        _shards[2].Start();
+        _shards.Cluster.RunFor(15_000);
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+        _shards[0].Stop();
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AResumedGroupThatServedAloneDoesNotOutrankItsCluster()
+    {
+        RestoreAfterRevocation();
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP RESUME"), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call(Replace((1, "5000 9999"))), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call("ACL SETUSER ann on"), Is.EqualTo("OK"));
+
+        _shards[0].Start();
+        _shards[2].Start();
+        _shards.Cluster.RunFor(3000);
+        _shards.LinkAll();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void ResumedGroupsElectACoordinatorOnceTheLostGroupIsRemoved()
+    {
+        Start();
+        byte[][] snapshots = [.. _shards.Groups.Select(group => group.TakeSnapshot()!)];
+        _shards[0].Stop();
+        foreach (int group in (int[])[1, 2])
+        {
+            _shards.Restore(group, snapshots[group]);
+            Assert.That(_shards[group].Call("RAFT.SHARDGROUP RESUME"), Is.EqualTo("OK"));
+        }
+
+        _shards.Cluster.RunFor(8000);
+        foreach (int group in (int[])[1, 2])
+            Assert.That(_shards[group].Call(Replace((1, "0 9999"), (2, "10000 16383"))), Is.EqualTo("OK"));
+
+        _shards.Cluster.RunFor(15_000);
+        Assert.That(_shards[2].Call("ACL DELUSER bob"), Is.EqualTo("1"));
+    }
+
+    /// <summary>The delay varies whether the new coordinator reaches the old one before the reverse happens.</summary>
+    [Test]
+    public void ANewCoordinatorWaitsForAGroupWhoseFirstSlotsItMissed([Values(0, 350, 700)] int delay)
+    {
+        Start("0:99", "100:16383", "");
+        _shards.Cut(1, 0);
+        _shards.Cut(1, 2);
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo("OK"));
+        _shards[1].Stop();
+        foreach (int group in (int[])[0, 2])
+            Assert.That(_shards[group].Call(Replace((0, "1 99"), (1, "100 16383"), (2, "0 0"))), Is.EqualTo("OK"));
+
+        _shards[2].Stop();
+        _shards.Cluster.Network.Heal();
+        _shards.Cluster.RunFor(20_000 + delay);
+        _shards[1].Start();
+
+        Assert.That(_shards[1].Call("ACL DELUSER bob"),
+            Does.StartWith("-ERR done in this shard group, but not yet in c"));
+    }
+
+    [Test]
+    public void ADeadGroupThatPreventsTheFirstEpochIsReportedAndCanBeRemoved()
+    {
+        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, "0:99", "100:16383", "");
+        _shards[2].Stop();
+        _shards.Cut(0, 1);
+        foreach (SimulatedShard group in _shards.Groups.Take(2))
+        {
+            // An upgrade from release 0.2.0 leaves the groups gossiping.
+            Assert.That(group.Call(Replace((0, "0 99"), (1, "100 16383"), (2, ""))), Is.EqualTo("OK"));
+            SimulatedNode node = group.Nodes[0];
+            ShardProposals proposals = new(node.Server.Host.Consensus, node.Server.Host.Self, group.State);
+            node.Post(() => _ = proposals.RunAsync(new ShardWriter(ShardAction.BeginGossip).Text(group.Id)));
+            _shards.Cluster.RunUntil(() => group.State.Coordination.IsGossiping);
+            node.Restart();
+        }
+
+        _shards.Cluster.Network.Heal();
+        _shards.Cluster.RunFor(20_000);
+        Assert.That(_shards[0].State.Coordination.IsGossiping);
+        Assert.That(_shards[0].Nodes[0].Warnings,
+            Has.Some.Contains($"No coordinator is chosen while shard group {_shards[2].Id}"));
+
+        foreach (SimulatedShard group in _shards.Groups.Take(2))
+            Assert.That(group.Call(Replace((0, "0 99"), (1, "100 16383"))), Is.EqualTo("OK"));
+
+        _shards.Cluster.RunFor(15_000);
+        Assert.That(_shards[0].State.Coordination.IsCoordinator);
+    }
+
     private static string Load(string library, string function) =>
         $"FUNCTION LOAD REPLACE \"#!lua name={library}\\nredis.register_function('{function}', function() return '{library}' end)\"";
 
@@ -280,6 +428,32 @@ internal sealed class CoordinatorTests
         _shards = SimulatedShards.Start(new ClusterSettings { Nodes = 1 });
         Assert.That(_shards[1].Call(Bob), Is.EqualTo("OK"));
     }
+
+    private void Start(params string[] slots)
+    {
+        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1 }, slots);
+        _shards.LinkAll();
+        Assert.That(_shards[1].Call(Bob), Is.EqualTo("OK"));
+    }
+
+    /// <summary>Restores the second group to before bob was deleted, while the other groups are down.</summary>
+    private void RestoreAfterRevocation()
+    {
+        Start();
+        byte[] snapshot = _shards[1].TakeSnapshot()!;
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Is.EqualTo("1"));
+        _shards[0].Stop();
+        _shards[2].Stop();
+        _shards.Restore(1, snapshot);
+    }
+
+    /// <summary>The REPLACE command for groups that each have one range ("first last") or none.</summary>
+    private string Replace(params (int Group, string Range)[] groups) =>
+        $"RAFT.SHARDGROUP REPLACE {groups.Length} " + string.Join(' ',
+            from pair in groups
+            let node = _shards[pair.Group].Describe().Nodes[0]
+            let ranges = pair.Range.Length > 0 ? $"1 1 {pair.Range} 1 0" : "0 1"
+            select $"{_shards[pair.Group].Id} {ranges} {node.Id} {node.Address}");
 
     private string[] Logins() => [.. _shards.Groups.Select(group => group.Call("AUTH bob secret"))];
 }

@@ -113,6 +113,12 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
     /// </summary>
     public bool ServesSlots => Ranges.Any(range => range.Role != SlotRole.Importing);
 
+    /// <summary>
+    /// Whether the group has a slot that is not migrating. Without one, it may have been emptied without knowing it,
+    /// because a migration is ended by its target.
+    /// </summary>
+    public bool HasStableSlots => Ranges.Any(range => range.Role == SlotRole.Stable);
+
     public SlotRange RangeOf(int slot, SlotRole role) =>
         Ranges.FirstOrDefault(range => range.Role == role && range.Includes(slot));
 

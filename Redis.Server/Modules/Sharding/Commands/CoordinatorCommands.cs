@@ -53,12 +53,12 @@ internal static class CoordinatorCommands
             return null;
 
         // A metadata change is acknowledged once all groups with slots have it, so only such a group can take over
-        // without losing one.
+        // without losing one. A migrating slot does not count, because its target may have ended the migration.
         ShardGroup group = state.Table!.Own;
-        if (state.IsRestored || !own.IsOrdered || !group.ServesSlots)
+        if (state.IsRestored || !own.IsOrdered || !group.HasStableSlots)
         {
             return state.IsRestored ? ShardState.RestoredError
-                : "ERR only a group that serves slots and has followed a coordinator can take over";
+                : "ERR only a group that has stable slots and has followed a coordinator can take over";
         }
 
         GroupDigest[] digests = await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);

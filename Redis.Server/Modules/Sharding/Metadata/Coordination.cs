@@ -11,9 +11,10 @@ namespace Redis.Server.Modules.Sharding;
 /// prefix of the coordinator's history. A client is answered only when every group with slots has committed its change.
 /// </para>
 /// <para>
-/// Therefore any group with slots can take over from a lost coordinator without undoing an acknowledged change. The new
-/// coordinator begins a new epoch, and its metadata replaces the metadata of the other groups. A planned handover is an
-/// ordinary change within the epoch, so a stale coordinator's handover never outranks a takeover.
+/// Therefore a group with stable slots can take over from a lost coordinator without undoing an acknowledged change,
+/// unless it <see cref="MayBeStale"/>. The new coordinator begins a new epoch, and its metadata replaces the metadata
+/// of the other groups. A planned handover is an ordinary change within the epoch, so a stale coordinator's handover
+/// never outranks a takeover.
 /// </para>
 /// <para>
 /// Release 0.2.0 has no coordinator: its groups gossip changes, and the later timestamp wins. A newer group also
@@ -22,6 +23,9 @@ namespace Redis.Server.Modules.Sharding;
 /// </remarks>
 internal sealed class Coordination(CommandContext context, ShardState state) : ISnapshotPart
 {
+    public const string StaleError = "ERR this shard group may lack changes of users and functions: "
+        + "start all other groups, or remove the lost ones with RAFT.SHARDGROUP REPLACE";
+
     private const string Field = "raft-coordination";
     private const string Outdated = "TRYAGAIN the shard group's metadata has changed meanwhile";
 
@@ -33,6 +37,12 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     /// <summary>Whether this group still uses the protocol of release 0.2.0.</summary>
     public bool IsGossiping { get => field || context.Version < GroupVersion.OrderedMetadata; private set; }
+
+    /// <summary>
+    /// Whether an operator made this group serve slots while it could lack acknowledged changes, and it has not caught
+    /// up with all other groups since. It must not begin an epoch, which would undo those changes everywhere.
+    /// </summary>
+    public bool MayBeStale { get; private set; }
 
     public bool IsCoordinator => _epoch.Coordinator == state.Table?.Own.Id;
 
@@ -60,6 +70,11 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return ApplySync(reader.Position(), reader.Position(), reader.Items());
             case ShardAction.Merge when _epoch.Owner == state.Table!.Own.Id:
                 return state.Items.Merge(reader.Items(), isOrdered: true);
+            case ShardAction.CaughtUp:
+                MayBeStale = false;
+                return "";
+            case ShardAction.TakeOver when MayBeStale:
+                return StaleError;
             case ShardAction.TakeOver when _epoch.IsSameEpoch(reader.Position()):
                 BeginEpoch(group, after: reader.Number());
                 return "";
@@ -92,14 +107,19 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         state.Items.RecordAll(servesSlots ? context.Now : 0);
     }
 
+    /// <summary>Called when an operator makes this group serve slots before it has caught up.</summary>
+    public void OnForcedToServe() => MayBeStale = state.HasOthers;
+
     /// <summary>Called when the slot table changes and lists no other group.</summary>
     /// <param name="own">This group.</param>
     /// <param name="mayBeStale">
     /// Whether this group may lack acknowledged changes, so that the metadata of any cluster it joins must win.
     /// </param>
-    public void OnAlone(ShardGroup own, bool mayBeStale)
+    /// <param name="hadStableSlots">Whether the coordinator was certain to wait for this group until now.</param>
+    public void OnAlone(ShardGroup own, bool mayBeStale, bool hadStableSlots)
     {
-        IsGossiping = false;
+        mayBeStale |= _epoch.Coordinator != own.Id && (MayBeStale || !hadStableSlots);
+        (IsGossiping, MayBeStale) = (false, false);
         if (!IsOrdered || mayBeStale)
         {
             _epoch = MetadataPosition.None;
@@ -115,14 +135,14 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     public void Save(RdbExtras extras)
     {
         if (context.Version >= GroupVersion.OrderedMetadata && (state.HasOthers || IsOrdered))
-            extras.Add(Field, new ShardWriter().Position(_epoch).Flag(IsGossiping).ToArray());
+            extras.Add(Field, new ShardWriter().Position(_epoch).Flag(IsGossiping).Flag(MayBeStale).ToArray());
     }
 
     public void Restore(RdbExtras extras)
     {
-        (_epoch, IsGossiping) = (MetadataPosition.None, state.HasOthers);
-        ShardReader.Restore(extras, Field,
-            (ref ShardReader reader) => (_epoch, IsGossiping) = (reader.Position(), reader.Flag()));
+        (_epoch, IsGossiping, MayBeStale) = (MetadataPosition.None, state.HasOthers, false);
+        ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
+            (_epoch, IsGossiping, MayBeStale) = (reader.Position(), reader.Flag(), reader.Flag()));
     }
 
     private string ApplySync(MetadataPosition basis, MetadataPosition next, List<SharedItem> items)

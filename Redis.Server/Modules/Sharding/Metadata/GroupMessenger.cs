@@ -136,6 +136,13 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         {
             _loggedFailure = reason;
             logger.LogWarning("Cannot send messages and metadata to shard group {Group}: {Reason}", group, reason);
+            if (IsExempt && Digest?.Position is null && _state.Coordination.IsGossiping
+                && services.Context.Version >= GroupVersion.OrderedMetadata)
+            {
+                logger.LogWarning("No coordinator is chosen while shard group {Group} may run an older release, so "
+                    + "clocks order changes of users and functions. It has no slots: start it, or remove it with "
+                    + "RAFT.SHARDGROUP REPLACE in all groups", group);
+            }
         }
 
         owner.Reconcile();
@@ -237,8 +244,10 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
                 return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
         }
 
-        return SendEntryAsync(client, _state.Coordination.SyncFor(Digest),
-            () => Digest = Digest with { Position = own, IsGossiping = false });
+        // A group that enters this epoch is asked for a new digest, which shows every group that got its first slots
+        // under the previous coordinator.
+        return SendEntryAsync(client, _state.Coordination.SyncFor(Digest), theirs.IsSameEpoch(own)
+            ? () => Digest = Digest with { Position = own, IsGossiping = false } : Refresh);
     }
 
     private async Task MergeAsync(RespReply reply, MetadataPosition theirs)

@@ -18,7 +18,7 @@ internal sealed class MetadataService : IDisposable
     private volatile GroupMessenger[] _messengers = [];
     private volatile bool _isStopped;
     private Task _proposal = Task.CompletedTask;
-    private Fence _fence;
+    private (Fence, bool MayBeStale) _staleness;
 
     public MetadataService(ClientServices services, ILogger logger)
     {
@@ -58,10 +58,10 @@ internal sealed class MetadataService : IDisposable
         UpdateMessengers();
         _state.Messages.Trim(_services.Host.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
-        if (_fence != _state.Fence)
+        if (_staleness != (_state.Fence, Coordination.MayBeStale))
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
-        _fence = _state.Fence;
+        _staleness = (_state.Fence, Coordination.MayBeStale);
         if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
             _proposal = _services.Sharding.Proposals.RunAsync(entry, _ => _services.Host.ApplyLoop.Post(Reconcile));
     }
@@ -105,7 +105,8 @@ internal sealed class MetadataService : IDisposable
         if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
             position = Coordination.Position;
 
-        return Describe(messenger => !messenger.HasReached(position) && !messenger.IsExempt);
+        return Describe(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
+            ?? DescribeNewOwners(position);
     });
 
     /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Thread-safe.</summary>
@@ -158,8 +159,17 @@ internal sealed class MetadataService : IDisposable
                 : new ShardWriter(ShardAction.Table).Table(table);
         }
 
+        if (Coordination.MayBeStale && !_state.IsCatchingUp && HasCaughtUpWithAllGroups(table)
+            && _messengers.All(peer => peer.Digest is null || (peer.IsFresh && WaitsForThisGroup(peer.Digest, table))))
+        {
+            return new ShardWriter(ShardAction.CaughtUp).Text(table.Own.Id);
+        }
+
         return IsOrderingSupported && !_state.IsRestored ? NextRoleChange(table, Coordination.Position) : null;
     }
+
+    private static bool WaitsForThisGroup(GroupDigest theirs, ShardTable table) =>
+        table.Own.Ranges.Count == 0 || theirs.GroupsWithSlots.Contains(table.Own.Id);
 
     /// <summary>
     /// The entry that changes the coordinator, if one is due. The group that began the first epoch becomes the
@@ -178,7 +188,8 @@ internal sealed class MetadataService : IDisposable
             return next is null ? null : HandOverTo(next.Group);
         }
 
-        return table.Find(own.Owner) is null && Candidate()?.Id == table.Own.Id && _messengers.All(MayFollow)
+        return table.Find(own.Owner) is null && !Coordination.MayBeStale && Candidate()?.Id == table.Own.Id
+            && _messengers.All(MayFollow)
             ? new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
                 .Number(_messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0))
             : null;
@@ -189,7 +200,8 @@ internal sealed class MetadataService : IDisposable
         ShardGroup? Candidate() => table.Groups
             .Where(group => !own.IsOrdered || !_messengers.Any(
                 peer => peer.Group == group.Id && peer.Digest?.Position?.Lineage != own.Lineage))
-            .OrderBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing)
+            .OrderBy(group => !group.HasStableSlots)
+            .ThenBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing)
                 .Min(range => (int?)range.First) ?? KeySlot.Count)
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
@@ -207,11 +219,34 @@ internal sealed class MetadataService : IDisposable
     {
         return _messengers.All(peer => peer.Digest is { } theirs
             ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
-                && !_state.Items.IsBehind(theirs) && !TableMerge.IsBehind(table, theirs)
+                && !_state.Items.IsBehind(theirs) && !HasLaterTable(theirs, table)
             : peer.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, peer.Group)));
 
         bool HasForgotten(GroupDigest? digest, string group) =>
             digest is { IsRestored: false, Nodes.Count: > 0 } && !digest.Nodes.ContainsKey(group);
+    }
+
+    /// <summary>With raft.external-sharding, groups do not exchange tables, so versions are not comparable.</summary>
+    private bool HasLaterTable(GroupDigest theirs, ShardTable table) =>
+        !_services.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
+
+    /// <summary>
+    /// Lists the groups that have not reached a position, and have slots according to a later table than this group's;
+    /// null if there is none. They may have got their first slots under the previous coordinator.
+    /// </summary>
+    private string? DescribeNewOwners(MetadataPosition position)
+    {
+        if (_state.Table is not { } table)
+            return null;
+
+        IEnumerable<string> groups =
+            from digest in _messengers.Select(peer => peer.Digest).OfType<GroupDigest>()
+            from id in digest.GroupsWithSlots
+            where id.Length > 0 && id != table.Own.Id
+                && !_messengers.Any(peer => peer.Group == id && peer.HasReached(position))
+                && HasLaterTable(digest, table)
+            select $"{id} (it has slots according to another group)";
+        return string.Join(", ", groups.Distinct()) is { Length: > 0 } list ? list : null;
     }
 
     /// <summary>

@@ -252,6 +252,10 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         error = SetTable(next);
+        bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
+        if (HasFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
+            Coordination.OnForcedToServe();
+
         bool importsFirstSlots = known.Own.Ranges.Count == 0 && next.Own is { Ranges.Count: > 0, ServesSlots: false };
         if (!HasFences || (isForced && error.Length == 0))
             Fence = Fence.None;
@@ -288,6 +292,9 @@ internal sealed class ShardState : ISnapshotPart
 
     private string Resume(bool isForced)
     {
+        if (isForced && IsCatchingUp)
+            Coordination.OnForcedToServe();
+
         bool wasRestored = Fence is Fence.Restored or Fence.MigratingSlots;
         Fence = !isForced && wasRestored && IsMigrating ? Fence.MigratingSlots : Fence.None;
         return "";
@@ -336,7 +343,8 @@ internal sealed class ShardState : ISnapshotPart
         else if (!HasOthers)
         {
             Messages.Clear();
-            Coordination.OnAlone(next.Own, mayBeStale: IsCatchingUp || next.Own.Ranges.Count == 0);
+            Coordination.OnAlone(next.Own, mayBeStale: IsCatchingUp || next.Own.Ranges.Count == 0,
+                hadStableSlots: before?.Own.HasStableSlots != false);
         }
 
         // These fences end with the migration that has caused them.

@@ -70,6 +70,9 @@ internal enum ShardAction : byte
 
     /// <summary>Switches to <see cref="Gossip"/>, because another group runs release 0.2.0.</summary>
     BeginGossip = 20,
+
+    /// <summary>Clears <see cref="Coordination.MayBeStale"/>.</summary>
+    CaughtUp = 21,
 }
 
 /// <summary>
