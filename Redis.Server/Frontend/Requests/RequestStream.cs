@@ -159,8 +159,10 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         get
         {
             lock (_lock)
+            {
                 return BlockedEntry
                     ?? (_lastEntry.Number == LastPublished && InFlight > 0 ? _lastEntry.Position : null);
+            }
         }
     }
 
