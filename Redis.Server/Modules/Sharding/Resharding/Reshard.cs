@@ -223,7 +223,9 @@ internal sealed class Reshard
 
                 if (reply.Text == ShardState.UnfinishedMoveError
                     || Stopwatch.GetElapsedTime(lastProgress) > StallTimeout)
+                {
                     throw new IOException($"{Name(group)} answers: {reply.Text}");
+                }
 
                 // The target may be electing a leader.
                 _stop.WaitHandle.WaitOne(RetryDelay);
