@@ -139,6 +139,13 @@ public sealed class SnapshotStream : Stream
         _file!.Sync();
     }
 
+    /// <summary>Syncs and closes the file under its own name, without replacing the store's snapshot.</summary>
+    internal void Keep()
+    {
+        Seal();
+        CloseFile();
+    }
+
     /// <inheritdoc/>
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 

@@ -97,7 +97,7 @@ internal sealed class DigestCoordinator(
         if (replica.Snapshots.Latest.Last.Index < _reloads[member])
         {
             if (replica.Loop.AppliedIndex >= _reloads[member])
-                replica.Loop.Enqueue(() => _ = replica.Snapshots.TakeAsync(keepsTail: true));
+                replica.Loop.Enqueue(replica.Snapshots.TakeUnlessPaused);
         }
         else if (server.Status().Snapshot?.Last.Index >= _reloads[member] && server.SendSnapshot(member))
         {

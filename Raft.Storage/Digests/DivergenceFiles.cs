@@ -7,14 +7,13 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 internal sealed class DivergenceFiles(RaftReplica replica)
 {
-    private const string MarkerName = "raft.diverged";
     private const string FolderName = "diverged";
     private const string StateName = "state-in-memory";
     private const int ChunkSize = 1024 * 1024;
     private const int SnapshotTimeoutMilliseconds = 60_000;
     private const int PollMilliseconds = 10;
 
-    // Copying needs this many times the size of the snapshot and the log as free space: the copies, the new snapshot
+    // Copying needs this many times the size of the snapshot and the log as free space: the copies, the saved state
     // and the leader's snapshot must all fit, and the log must still be able to grow.
     private const int SpaceFactor = 5;
 
@@ -26,7 +25,7 @@ internal sealed class DivergenceFiles(RaftReplica replica)
 
     private IDisk Disk => Files.Directory.Disk;
 
-    private string Marker => Files.Directory.PathOf(MarkerName);
+    private string Marker => Files.Directory.PathOf(StateDigests.MarkerFileName);
 
     public void Mark()
     {
@@ -45,8 +44,8 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     }
 
     /// <summary>
-    /// Copies the snapshot and the log. Then takes a new snapshot and copies that too, because the fault may exist only
-    /// in memory. Blocks the calling thread.
+    /// Copies the snapshot and the log. Then saves the state in memory beside the copies, because the fault may exist
+    /// only there; a forced recovery needs the node's own snapshot and log unchanged. Blocks the calling thread.
     /// </summary>
     /// <exception cref="IOException">The copies are incomplete.</exception>
     public void Preserve()
@@ -66,13 +65,11 @@ internal sealed class DivergenceFiles(RaftReplica replica)
 
         long deadline = Platform.TickCount + SnapshotTimeoutMilliseconds;
         WaitUntil(() => !replica.Snapshots.IsInProgress, deadline);
-        Task<string?> taking = replica.Snapshots.TakeAsync(keepsTail: true);
+        Task<string?> taking = replica.Snapshots.ExportAsync(Path.Combine(Folder, StateName));
         WaitUntil(() => taking.IsCompleted, deadline);
         if (taking.Result is { } failure)
             throw new IOException($"no snapshot was taken: {failure}");
 
-        using Stream state = Files.Snapshots.OpenRead();
-        Copy(state, StateName);
         Disk.SyncDirectory(Folder);
     }
 

@@ -23,6 +23,9 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class StateDigests
 {
+    /// <summary>The empty file that is in a member's data directory while <see cref="IsDiverged"/> is true.</summary>
+    public const string MarkerFileName = "raft.diverged";
+
     /// <summary>The longest time that a comparison may take.</summary>
     internal const long MaxRoundMilliseconds = 10 * 60 * 1000;
 
@@ -111,6 +114,17 @@ public sealed class StateDigests
     /// Completes the pending <see cref="CompareAsync"/> calls as inconclusive. Needs the consensus lock.
     /// </summary>
     internal void Stop() => CompleteCalls(static _ => true, StateComparison.None);
+
+    /// <summary>Called before a forced recovery, which ends a repair without replacing the state.</summary>
+    internal void WarnIfDiverged()
+    {
+        if (_isDiverged)
+        {
+            _logger.LogError(
+                "This node is recovered although its state differed from the majority's, so its state may be wrong. "
+                + "{Folder} has its files from that time", _files.Folder);
+        }
+    }
 
     internal void JoinPreserver(TimeSpan timeout) => _preserver?.Join(timeout);
 

@@ -43,6 +43,7 @@ public sealed class SnapshotManager
     private volatile bool _isInstalling;
     private int _isBusy;
     private long _startedAt;
+    private string? _exportPath; // set if the snapshot in progress is an export
     private long _retryAt = long.MinValue;
     private long _sizeAtFailure;
     private long _logSizeBefore;
@@ -128,6 +129,10 @@ public sealed class SnapshotManager
             _ = Begin(keepsTail: true);
     }
 
+    /// <summary>Writes the state to another file. The node's own snapshot and its log stay as they are.</summary>
+    /// <returns>Null when the file is on disk; otherwise the reason why it was not written.</returns>
+    internal Task<string?> ExportAsync(string path) => Begin(keepsTail: true, path);
+
     /// <summary>At startup: loads the snapshot on disk, if there is one.</summary>
     internal RaftSnapshot? LoadLatest() => Store.Exists ? _format.Load(Store) : null;
 
@@ -158,6 +163,9 @@ public sealed class SnapshotManager
     {
         if (!_replica.IsStarted || IsInProgress || _loop.AppliedIndex <= Volatile.Read(ref _latestIndex))
             return false;
+
+        if (_replica.Digests.IsDiverged)
+            return false; // the snapshot on disk and the log may still give the right state
 
         long size = _replica.Files!.Log!.FileSize;
         return _options.SnapshotInterval is { } interval
@@ -219,7 +227,7 @@ public sealed class SnapshotManager
         ? Loading
         : _format.BlockedReason ?? (_loop.AppliedIndex == 0 ? "nothing has been applied yet" : null);
 
-    private Task<string?> Begin(bool keepsTail)
+    private Task<string?> Begin(bool keepsTail, string? exportPath = null)
     {
         if (GetBlockedReason() is { } obstacle)
             return Task.FromResult<string?>(obstacle);
@@ -228,6 +236,7 @@ public sealed class SnapshotManager
             return Task.FromResult<string?>(Busy);
 
         _startedAt = _time.Milliseconds();
+        _exportPath = exportPath;
         Completion<string?> done = new();
         _loop.Post(() => Capture(keepsTail, done));
         return done.Task;
@@ -299,6 +308,15 @@ public sealed class SnapshotManager
     {
         try
         {
+            if (_exportPath is { } path)
+            {
+                using SnapshotStream export =
+                    new(Store, last, path, _replica.Files!.Directory, reserve: 0) { IsThrottled = true };
+                capture.Write(export);
+                export.Keep();
+                return null;
+            }
+
             using SnapshotStream file = Store.Create(last);
             ulong checksum = capture.Write(file);
             if (file.Commit(checksum) is { } id)
@@ -326,6 +344,9 @@ public sealed class SnapshotManager
 
     private void Record(string? failure)
     {
+        if (_exportPath is not null)
+            return;
+
         long now = _time.Milliseconds();
         if (failure is null)
         {

@@ -327,7 +327,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>
     /// Makes this node the only member, after the majority is permanently lost. Its whole log becomes committed, and
     /// writes that only the lost nodes had are gone. Those nodes must never return; new ones join with empty
-    /// directories. If several nodes remain, choose the one with the most recent log (<see cref="Status"/>).
+    /// directories. If several nodes remain, choose the one with the most recent log (<see cref="Status"/>). If its
+    /// state differed from the majority's, restart it first: otherwise the wrong state in memory becomes the cluster's.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster.</exception>
@@ -344,6 +345,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 _member.Step(server =>
                 {
                     isMember = true;
+                    _member.Replica.Digests.WarnIfDiverged();
                     server.RecoverAlone();
                 });
             }

@@ -25,7 +25,7 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
 
         // A second instance of a durable state machine would share the database of the first.
         bool isChecked = options.DigestInterval > TimeSpan.Zero && options.SkippedEntries.Count == 0
-            && machine is not IDurableStateMachine<TResult> && machine.CaptureDigest() is not null;
+            && machine is not IDurableStateMachine<TResult> && CaptureDigest(machine) is not null;
         _cannotReplay |= !isChecked;
         return isChecked ? Record : null;
     }
@@ -60,8 +60,11 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
         }
     }
 
+    private static Action<Stream>? CaptureDigest(IStateMachine<TResult> machine) =>
+        machine.CaptureDigest() ?? (machine as INodeBound<TResult>)?.CaptureTestDigest();
+
     private static UInt128? DigestOf(IStateMachine<TResult> machine) =>
-        machine.CaptureDigest() is { } write ? StateMachineDigests<TResult>.Hash(write) : null;
+        CaptureDigest(machine) is { } write ? StateMachineDigests<TResult>.Hash(write) : null;
 
     private static void Apply(IStateMachine<TResult> machine, in LogEntry entry)
     {

@@ -6,6 +6,9 @@ internal interface INodeBound<TResult>
     /// <summary>Called when the node is created, before any entry is applied.</summary>
     void Bind(RaftNode<TResult> node);
 
+    /// <summary>For a state machine without a digest: one that is valid within one process, or null.</summary>
+    Action<Stream>? CaptureTestDigest() => null;
+
     static InvalidOperationException Unbound(object stateMachine) => new(
         $"This {stateMachine.GetType().Name} has no node. Pass it to RaftNode.StartAsync, or register it with "
         + "AddRaftNode, before calling it.");

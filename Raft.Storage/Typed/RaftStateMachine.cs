@@ -133,11 +133,19 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual bool IsRefusal(Exception exception) => IStateMachine<TResult>.IsParserException(exception);
 
     /// <summary>
-    /// See <see cref="IStateMachine{TResult}.CaptureDigest"/>. The default hashes the state's JSON, ignoring the order
-    /// in collections. The default returns null, which disables the comparison, for a custom serializer, for JSON
-    /// options with a reference handler, and for a mutable state of more than 1 MiB.
+    /// See <see cref="IStateMachine{TResult}.CaptureDigest"/>. The default is null: running nodes are not compared. To
+    /// compare them, return <see cref="CaptureJsonDigest"/> or a digest of your own.
     /// </summary>
-    protected virtual Action<Stream>? CaptureDigest()
+    protected virtual Action<Stream>? CaptureDigest() => null;
+
+    /// <summary>
+    /// A digest of the state's JSON that ignores the order in collections. The JSON must not depend on the node, as a
+    /// local <see cref="DateTime"/> or a property computed from the clock does: healthy nodes would reload repeatedly.
+    /// </summary>
+    /// <returns>
+    /// Null for a custom serializer, for JSON options with a reference handler, and for a mutable state over 1 MiB.
+    /// </returns>
+    protected Action<Stream>? CaptureJsonDigest()
     {
         if (_serializer is not JsonRaftSerializer { HasNoReferences: true })
             return null;
@@ -215,6 +223,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     Action<Stream>? IStateMachine<TResult>.CaptureDigest() =>
         CaptureDigest() is { } writeState ? _timers.Capture() + writeState : null;
+
+    Action<Stream>? INodeBound<TResult>.CaptureTestDigest() =>
+        CaptureJsonDigest() is { } writeState ? _timers.Capture() + writeState : null;
 
     void IStateMachine<TResult>.Save(Stream snapshot) => CaptureSnapshot()(snapshot);
 

@@ -1,3 +1,4 @@
+using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
@@ -32,6 +33,7 @@ public sealed class DivergenceTests
         Assert.That(node.Disk.Paths.Where(path => path.Contains("diverged", StringComparison.Ordinal))
             .Select(Path.GetFileName), Is.SupersetOf((string[])["dump.rdb", "raft.meta", "state-in-memory"])
             .And.Some.StartsWith("redisraft.db").And.No.Member("raft.diverged"));
+        Assert.That(cluster.Nodes.SelectMany(one => one.Warnings), Has.None.Contains("too far behind"));
         node.Restart(CrashKind.Lost);
         cluster.Converge();
         Assert.That(node.Call("RAFT.COMPARE"), Does.StartWith("[outcome, equal").And.Contain("agreeing, [1, 2, 3]"));
@@ -58,6 +60,52 @@ public sealed class DivergenceTests
         cluster[1].Configure("raft.snapshot-disable", "no");
         cluster.RunUntil(() => !Digests(cluster[2]).IsDiverged);
         Assert.That(cluster[2].Call("GET balance"), Is.EqualTo("101"));
+    }
+
+    [Test]
+    public void ALeaderThatCannotTakeTheSnapshot_PausesBetweenAttempts()
+    {
+        using SimulatedCluster cluster = StartWithBalance(OnDemand);
+        byte[] noise = new byte[1024 * 1024];
+        new Random(1).NextBytes(noise);
+        cluster[1].Call($"SET noise {Convert.ToHexString(noise)}");
+        cluster.Converge();
+        cluster[2].Call(Corruption);
+        cluster[1].FillDisk(512 * 1024);
+        cluster[3].FillDisk(512 * 1024);
+        cluster[1].Call("RAFT.COMPARE");
+
+        cluster.RunFor(4000);
+
+        Assert.That(cluster.Nodes.Max(node => node.Server.Host.Replica.Snapshots.ConsecutiveFailures),
+            Is.InRange(1, 2));
+        cluster[1].FreeDisk();
+        cluster[3].FreeDisk();
+        cluster.RunUntil(() => !Digests(cluster[2]).IsDiverged, TimeSpan.FromSeconds(30));
+    }
+
+    [Test]
+    public void Recover_OnANodeThatDiffers_WarnsAndIgnoresTheFaultInMemory()
+    {
+        string directory = Directory.CreateTempSubdirectory("redis-raft").FullName;
+        try
+        {
+            CopyFilesOfDivergedNode(directory);
+            using StringWriter output = new();
+
+            int exitCode = Redis.Server.Program.Tools(TextReader.Null, output)
+                .Run("recover", ["--dir", directory, "--yes"]);
+
+            Assert.That(exitCode, Is.Zero, output.ToString());
+            Assert.That(output.ToString(), Does.Contain("data differed").And.Contain("diverged/"));
+            Assert.That(Path.Combine(directory, StateDigests.MarkerFileName), Does.Not.Exist);
+            Assert.That(File.ReadAllText(Path.Combine(directory, "dump.rdb"), Encoding.Latin1),
+                Does.Contain("balance").And.Not.Contain("stray"));
+        }
+        finally
+        {
+            Directory.Delete(directory, recursive: true);
+        }
     }
 
     [Test]
@@ -157,6 +205,22 @@ public sealed class DivergenceTests
                 Is.EqualTo($"[100, {string.Join(", ", acknowledged.Select(_ => "new"))}]"));
             Assert.That(corrupted.Contains(node) || Digests(node).DivergedAt is null, "no false alarm");
         }
+    }
+
+    private static void CopyFilesOfDivergedNode(string directory)
+    {
+        using SimulatedCluster cluster = StartWithBalance(OnDemand);
+        SimulatedNode node = cluster[2];
+        cluster[1].Configure("raft.snapshot-disable", "yes");
+        node.Call("RAFT.DEBUG EXEC SET stray 1");
+        cluster[1].Call("RAFT.COMPARE");
+        cluster.RunFor(1000);
+        string state = node.Disk.Paths.Single(path => Path.GetFileName(path) == "state-in-memory");
+        Assert.That(Encoding.Latin1.GetString(node.Disk[state].Content()), Does.Contain("stray"));
+
+        string? home = Path.GetDirectoryName(Path.GetDirectoryName(state));
+        foreach (string path in node.Disk.Paths.Where(path => Path.GetDirectoryName(path) == home))
+            File.WriteAllBytes(Path.Combine(directory, Path.GetFileName(path)), node.Disk[path].Content());
     }
 
     private static StateDigests Digests(SimulatedNode node) => node.Server.Host.Replica.Digests;

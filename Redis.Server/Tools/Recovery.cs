@@ -19,6 +19,8 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
 
     private TextWriter Output => context.Output;
 
+    private string DivergenceMarker => Path.Combine(options.Directory, StateDigests.MarkerFileName);
+
     private static void Define(SubcommandSyntax syntax)
     {
         syntax.Describe("Acknowledged writes that had not reached this node are lost.");
@@ -118,6 +120,15 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
             whose last entry has the highest term, then the highest index. If the survivors are a majority, start them
             instead. The other nodes must join with empty directories.
             """);
+        if (File.Exists(DivergenceMarker))
+        {
+            Output.WriteLine();
+            Output.WriteLine("""
+                WARNING: this node's data differed from the majority's, and was not repaired. It is rebuilt from the
+                snapshot and the log, which may hold the same fault. Prefer another survivor, or check the data
+                afterwards. The subdirectory diverged/ has the node's files from the time when the difference was found.
+                """);
+        }
     }
 
     private bool Confirm()
@@ -173,6 +184,8 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         disk.CreateDirectory(aside);
         foreach (string file in FilesIn(options.Directory))
             File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
+        if (File.Exists(DivergenceMarker)) // otherwise the new cluster's only node would wait for a leader's snapshot
+            File.Move(DivergenceMarker, Path.Combine(aside, StateDigests.MarkerFileName));
         disk.SyncDirectory(aside);
         foreach (string file in FilesIn(_scratch))
             File.Move(file, Path.Combine(options.Directory, Path.GetFileName(file)));

@@ -70,6 +70,14 @@ public sealed class StateComparisonTests
         await Assert.ThrowsAsync<InvalidOperationException>(() => cluster.DisposeAsync().AsTask());
     }
 
+    [Test]
+    public void ATypedStateMachine_IsComparedBetweenNodesOnlyIfItOptsIn([Values] bool optsIn)
+    {
+        IStateMachine<int> machine = optsIn ? new ComparedIds() : new RandomIds();
+
+        Assert.That(machine.CaptureDigest() is not null, Is.EqualTo(optsIn));
+    }
+
     [TestCase("""{"a":1,"b":[1,{"c":2}]}""", """{"b":[{"c":2},1],"a":1}""", true)]
     [TestCase("""{"a":1,"b":2}""", """{"a":2,"b":1}""", false)]
     [TestCase("""{"a":[1],"b":[2]}""", """{"a":[2],"b":[1]}""", false)]
@@ -127,7 +135,12 @@ public sealed class StateComparisonTests
         }
     }
 
-    private sealed class RandomIds()
+    private sealed class ComparedIds : RandomIds
+    {
+        protected override Action<Stream>? CaptureDigest() => CaptureJsonDigest();
+    }
+
+    private class RandomIds()
         : RaftStateMachine<Dictionary<string, Guid>, string, int>([], JsonSerializerOptions.Default)
     {
         protected override int Apply(string command)

@@ -89,6 +89,8 @@ internal sealed class HealthLog(MembershipContext context)
                 + $"{context.SettingNames.Remove} {peer.Id}, then let it join under a new id",
             _ when peer.Silence >= silenceLimit => "does not answer",
             { HasForgotten: true } => "restarted with older data than it had acknowledged, and is catching up",
+            { State: PeerState.Snapshot } when context.Replica.Digests.Latest?.Differing.Contains(peer.Id) == true =>
+                "differs from the majority and gets a snapshot",
             { State: PeerState.Snapshot } => "is too far behind for the log and gets a snapshot",
             { LagEntries: > MaxLagEntries } => "falls behind",
             _ when context.Replica.Clocks.OffsetOf(peer.Id) is not 0 and long error =>
