@@ -85,7 +85,7 @@ internal sealed class Node : INode
         _clientMaintenance = new ClientMaintenance(
             services.Clients, services.SubscriptionBarrier, services.Role, services.Sampler.Sample, options,
             services.Logger);
-        context.Invalidations.FindClient = id => services.Clients.Find(id)?.Local;
+        context.Invalidations.FindClient = id => services.Clients.Find(id)?.ApplySide;
         context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys);
         options.Table.Changed += _ =>
             _host.ApplyLoop.Post(() => context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys));
@@ -133,10 +133,10 @@ internal sealed class Node : INode
     private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {
         foreach (ClientConnection client in services.Clients.All.Where(
-            client => client.Session.User == user && client.Local.ReceivesPushes))
+            client => client.Session.User == user && client.ApplySide.ReceivesPushes))
         {
             bool hasForbiddenChannel = Enum.GetValues<SubscriptionKind>().Any(kind =>
-                client.Local.Subscriptions.NamesOf(kind)
+                client.ApplySide.Subscriptions.NamesOf(kind)
                     .Any(name => !user.Rights.AllowsChannel(name, isPattern: kind == SubscriptionKind.Pattern)));
             if (hasForbiddenChannel || services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
                 client.Kill();

@@ -7,7 +7,7 @@ namespace Raft.Storage.LowLevel;
 /// because their clients are waiting. Used under the consensus lock.
 /// </summary>
 internal sealed class ForwardedProposalHandler<TWaiter>(
-    PayloadPacker packer, IPeerLinks links, ProposalHeader header, IProposalAdmission<TWaiter> admission)
+    PayloadPacker packer, IPeerLinks links, ProposalHeader payloadHeader, IProposalAdmission<TWaiter> admission)
 {
     private readonly ProposalDeduplicator _deduplicator = new();
 
@@ -19,14 +19,14 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
     /// <param name="server">This node's server.</param>
     /// <param name="log">Its log.</param>
     /// <param name="from">The sender.</param>
-    /// <param name="reader">Positioned at the frame's <see cref="ForwardingHead"/>.</param>
+    /// <param name="reader">Positioned at the frame's <see cref="ForwardingFrameInfo"/>.</param>
     /// <param name="mayKeep">Whether the frame's bytes stay valid after the call.</param>
     public bool Receive(RaftServer server, RaftLog log, int from, ref ByteReader reader, bool mayKeep)
     {
-        (ForwardingHead frame, int count) = ForwardingCodec.ReadHead(ref reader);
+        (ForwardingFrameInfo frame, int count) = ForwardingCodec.ReadFrameInfo(ref reader);
         // A deposed leader drops the frame; the sender retries with the next leader.
         if (server.Role != RaftRole.Leader || frame.Term != server.Term
-            || _deduplicator.Begin(frame.Term, frame.Session, frame.Oldest, frame.IsFirst) is not { } session)
+            || _deduplicator.Begin(frame.Term, frame.Session, frame.OldestUnresolved, frame.StartsAtOldest) is not { } session)
         {
             return false;
         }
@@ -35,7 +35,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
         for (int i = 0; i < count; i++)
         {
             ForwardedEntry entry = ForwardingCodec.ReadEntry(ref reader, admission);
-            long number = header.SequenceOf(entry.Payload.Span);
+            long number = payloadHeader.SequenceOf(entry.Payload.Span);
             if (!session.IsNew(number, out byte earlierRefusal))
             {
                 if (earlierRefusal != 0)
@@ -56,7 +56,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             Refuse(from, frame.Session, number, reason);
             if (reason == ProposalRefusal.Deferred)
             {
-                session.IsOpen = false;
+                session.AcceptsProposals = false;
                 break;
             }
 
@@ -103,7 +103,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
         RaftServer server, RaftLog log, in ForwardedEntry entry, bool mayKeep, out EntryId id)
     {
         id = default;
-        ProposalRefusal reason = admission.Admit(server, log, entry.Condition, header.Unwrap(entry.Payload.Span));
+        ProposalRefusal reason = admission.Admit(server, log, entry.Condition, payloadHeader.Unwrap(entry.Payload.Span));
         if (reason != ProposalRefusal.None)
             return reason;
 

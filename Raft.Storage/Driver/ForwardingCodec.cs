@@ -10,9 +10,9 @@ internal readonly record struct ForwardedEntry(ReadOnlyMemory<byte> Payload, IPr
 /// <summary>The beginning of a frame of proposals.</summary>
 /// <param name="Term">The term of the leader that it is meant for.</param>
 /// <param name="Session">The sender's session id, which is new each time its process starts.</param>
-/// <param name="Oldest">The lowest sequence number whose outcome the sender does not know.</param>
-/// <param name="IsFirst">Whether the frame begins with the proposal numbered <paramref name="Oldest"/>.</param>
-internal readonly record struct ForwardingHead(long Term, long Session, long Oldest, bool IsFirst);
+/// <param name="OldestUnresolved">The lowest sequence number whose outcome the sender does not know.</param>
+/// <param name="StartsAtOldest">Whether the frame begins with the proposal numbered <paramref name="OldestUnresolved"/>.</param>
+internal readonly record struct ForwardingFrameInfo(long Term, long Session, long OldestUnresolved, bool StartsAtOldest);
 
 /// <summary>Encodes and decodes forwarded proposals and their refusals.</summary>
 internal static class ForwardingCodec
@@ -20,7 +20,7 @@ internal static class ForwardingCodec
     private const int HeadSize = PeerCodec.HeaderSize + 8 + 8 + 8 + 1 + 4;
     private const int EntryHeadSize = 1 + 4;
 
-    public static void Write(IFrameQueue queue, in ForwardingHead head, List<ForwardedEntry> entries)
+    public static void Write(IFrameQueue queue, in ForwardingFrameInfo head, List<ForwardedEntry> entries)
     {
         int length = HeadSize;
         foreach (ref readonly ForwardedEntry entry in CollectionsMarshal.AsSpan(entries))
@@ -40,7 +40,7 @@ internal static class ForwardingCodec
     /// Encodes a frame with one proposal, except for the payload. The caller sends the payload after these bytes,
     /// without copying it.
     /// </summary>
-    public static byte[] HeadOf(in ForwardingHead head, in ForwardedEntry entry)
+    public static byte[] HeadOf(in ForwardingFrameInfo head, in ForwardedEntry entry)
     {
         int length = HeadSize + LengthOf(entry);
         byte[] bytes = new byte[length - entry.Payload.Length];
@@ -54,8 +54,8 @@ internal static class ForwardingCodec
     /// <summary>
     /// Reads the beginning of a frame, and the number of proposals for <see cref="ReadEntry{TWaiter}"/>.
     /// </summary>
-    public static (ForwardingHead Head, int Count) ReadHead(ref ByteReader reader) =>
-        (new ForwardingHead(reader.Long(), reader.Long(), reader.Long(), reader.Byte() != 0),
+    public static (ForwardingFrameInfo Head, int Count) ReadFrameInfo(ref ByteReader reader) =>
+        (new ForwardingFrameInfo(reader.Long(), reader.Long(), reader.Long(), reader.Byte() != 0),
             reader.Count(EntryHeadSize));
 
     public static ForwardedEntry ReadEntry<TWaiter>(ref ByteReader reader, IProposalAdmission<TWaiter> admission)
@@ -78,9 +78,9 @@ internal static class ForwardingCodec
     public static (long Session, long Number, ProposalRefusal Reason) ReadRefusal(ref ByteReader reader) =>
         (reader.Long(), reader.Long(), (ProposalRefusal)reader.Byte());
 
-    private static ByteWriter Begin(Span<byte> span, in ForwardingHead head, int entries, int frameLength) =>
-        PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session).Put(head.Oldest)
-            .Put((byte)(head.IsFirst ? 1 : 0)).Put(entries);
+    private static ByteWriter Begin(Span<byte> span, in ForwardingFrameInfo head, int entries, int frameLength) =>
+        PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session).Put(head.OldestUnresolved)
+            .Put((byte)(head.StartsAtOldest ? 1 : 0)).Put(entries);
 
     /// <summary>Writes the fields of a proposal that precede its payload.</summary>
     private static ByteWriter Begin(ByteWriter writer, in ForwardedEntry entry)

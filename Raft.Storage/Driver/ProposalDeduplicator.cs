@@ -30,9 +30,9 @@ internal sealed class ProposalDeduplicator
         if (!_sessions.TryGetValue(session, out ProposerSession? known))
             _sessions.Add(session, known = new ProposerSession());
 
-        known.IsOpen |= isFirst;
+        known.AcceptsProposals |= isFirst;
         known.Forget(oldest);
-        return known.IsOpen ? known : null;
+        return known.AcceptsProposals ? known : null;
     }
 }
 
@@ -46,7 +46,7 @@ internal sealed class ProposerSession
     /// False after the leader has deferred a proposal, that is, told the sender to retry it later. To preserve the
     /// order, later proposals are dropped until the deferred one arrives again.
     /// </summary>
-    public bool IsOpen { get; set; }
+    public bool AcceptsProposals { get; set; }
 
     /// <summary>
     /// Whether a sequence number is new. For a duplicate, <paramref name="reason"/> is why the proposal was refused, or

@@ -325,7 +325,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             return;
         }
 
-        ForwardingHead head = new(term, Session, _proposals.OldestSequence, IsFirst: true);
+        ForwardingFrameInfo head = new(term, Session, _proposals.OldestSequence, StartsAtOldest: true);
         _lane.Send(ForwardingCodec.HeadOf(head, entry), entry.Payload, []);
         _leaderSeenAt = _progressAt = time.Milliseconds();
         (_isLargeInFlight, _queue, _term) = (true, queue, term);
@@ -336,7 +336,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         // If earlier proposals were abandoned, mark this frame as the first, so that the leader reopens the session.
         bool isFirst = queue != _queue || term != _term
             || header.SequenceOf(_frame[0].Payload.Span) == _proposals.OldestSequence;
-        ForwardingCodec.Write(queue, new ForwardingHead(term, Session, _proposals.OldestSequence, isFirst), _frame);
+        ForwardingCodec.Write(queue, new ForwardingFrameInfo(term, Session, _proposals.OldestSequence, isFirst), _frame);
         _frame.Clear();
         _leaderSeenAt = _progressAt = time.Milliseconds();
         (_queue, _term) = (queue, term);

@@ -33,12 +33,12 @@ internal sealed class DigestViewTests
 
         RedisObject value = executor.Keyspace.Peek("k"u8).Object!;
         StrongBox<Digest> whole = new();
-        _ = value.AddInParts(whole).Count();
+        _ = value.AddToDigestInSteps(whole).Count();
         RedisObject frozen = value.Freeze();
         executor.RunRaw(RequestOf(command, 5000));
         StrongBox<Digest> parts = new();
 
-        Assert.That(frozen.AddInParts(parts).Count(), Is.GreaterThan(3));
+        Assert.That(frozen.AddToDigestInSteps(parts).Count(), Is.GreaterThan(3));
         Assert.That(parts.Value, Is.EqualTo(whole.Value));
     }
 

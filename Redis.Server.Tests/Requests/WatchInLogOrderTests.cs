@@ -138,7 +138,7 @@ internal sealed class WatchInLogOrderTests
         _cluster[3].Restart();
         _cluster.Converge();
 
-        Assert.That(_cluster[3].Server.Host.ApplyLoop.SecondKeyWriterCount, Is.EqualTo(1));
+        Assert.That(_cluster[3].Server.Host.ApplyLoop.BlockedMoveCount, Is.EqualTo(1));
     }
 
     private static string Exec(SimulatedClient client, params string[] before) =>

@@ -50,12 +50,12 @@ internal sealed class SharedScriptTests
         for (int i = 0; i < 6; i++)
             _shards[i % 3].Call($"SCRIPT LOAD 'return {i}'");
 
-        Assert.That(_shards.Groups.Select(group => group.State.Items.Stamps.Count), Is.All.EqualTo(6));
+        Assert.That(_shards.Groups.Select(group => group.State.SharedItems.Stamps.Count), Is.All.EqualTo(6));
         foreach (SimulatedShard group in _shards.Groups)
             group.Call("SCRIPT FLUSH");
 
         _shards.Cluster.RunFor(6000);
-        Assert.That(_shards.Groups.Select(group => group.State.Items.Stamps), Is.All.Empty);
+        Assert.That(_shards.Groups.Select(group => group.State.SharedItems.Stamps), Is.All.Empty);
     }
 
     [Test]

@@ -20,7 +20,7 @@ internal sealed class SimulatedCopy : IDisposable
 
     public static SimulatedCopy? TryBegin(SimulatedGroup source, SimulatedGroup target, byte[] key)
     {
-        string refusal = source.Apply(new ShardWriter(ShardAction.Copy).Keys([key]));
+        string refusal = source.Apply(new ShardWriter(ShardAction.BeginCopy).Keys([key]));
         if (refusal.Length > 0)
             throw new InvalidOperationException(refusal);
         return source.State.BeginCopy(key) is { } copy ? new SimulatedCopy(source, target, key, copy) : null;

@@ -23,7 +23,7 @@ internal sealed class SimulatedGroup : IDisposable
     public SimulatedGroup(string id, params SlotRange[] slots)
     {
         Id = id;
-        Apply(new ShardWriter(ShardAction.Found).Text(id).Ranges(slots));
+        Apply(new ShardWriter(ShardAction.Bootstrap).Text(id).Ranges(slots));
     }
 
     public string Id { get; }

@@ -45,9 +45,9 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         ApplyLoop = new ServerApplyLoop(engine, Meter, users, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
-        Pause = new ElectionPause(options.Raft);
+        ElectionPause = new ElectionPause(options.Raft);
         RdbLoader loader = new(context, ApplyLoop, options, _logger);
-        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Admission, Pause, Self, context, options);
+        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Admission, ElectionPause, Self, context, options);
         ReplicaOptions settings = new()
         {
             ProposalHeader = ProposalIdPayload.Header,
@@ -62,7 +62,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         Consensus = new Consensus(
             ApplyLoop,
             Mesh,
-            Pause,
+            ElectionPause,
             ProxyCounters,
             this,
             Admission,
@@ -133,7 +133,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public ProxyCounters ProxyCounters { get; } = new();
 
-    public ElectionPause Pause { get; }
+    public ElectionPause ElectionPause { get; }
 
     public Admission Admission { get; } = new();
 

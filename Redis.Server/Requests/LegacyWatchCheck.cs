@@ -20,7 +20,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
     /// already marked the watch set, and later changes are found in the log.
     /// </remarks>
     public bool AreUnchanged(WatchSet watches, RaftServer server, RaftLog log) =>
-        IsUntouched(watches, applyLoop.AppliedIndex, applyLoop.SecondKeyWriterCount > 0, log)
+        IsUntouched(watches, applyLoop.AppliedIndex, applyLoop.BlockedMoveCount > 0, log)
             && !watches.AbortsExec && watches.EarliestExpiry >= server.NextEntryTime;
 
     /// <summary>Whether the keys that a client of a follower watches are certainly unchanged.</summary>
@@ -28,26 +28,26 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
         condition.AppliedIndex >= log.Base.Index && condition.Watches.EarliestExpiry >= server.NextEntryTime
             && IsUntouched(
                 condition.Watches, condition.AppliedIndex,
-                condition.HasSecondKeyWriters || applyLoop.SecondKeyWriterCount > 0, log);
+                condition.HasBlockedMoves || applyLoop.BlockedMoveCount > 0, log);
 
     /// <summary>
     /// The condition that a follower sends with the transaction; null if a watched key has changed already.
     /// </summary>
     public WatchCondition? ConditionOf(WatchSet watches)
     {
-        WatchCondition condition = new(applyLoop.AppliedIndex, applyLoop.SecondKeyWriterCount > 0, watches);
+        WatchCondition condition = new(applyLoop.AppliedIndex, applyLoop.BlockedMoveCount > 0, watches);
         return watches.AbortsExec ? null : condition;
     }
 
     /// <summary>Whether no entry after an index can change a watched key.</summary>
     /// <param name="watches">The watched keys.</param>
     /// <param name="applied">The index up to which the watched keys are known to be unchanged.</param>
-    /// <param name="hasSecondKeyWriters">
+    /// <param name="hasBlockedMoves">
     /// Whether a blocked command has a destination key, as BLMOVE does. Any entry could wake that command, which would
     /// then write a key that does not appear in the entry.
     /// </param>
     /// <param name="log">The leader's log.</param>
-    private bool IsUntouched(WatchSet watches, long applied, bool hasSecondKeyWriters, RaftLog log)
+    private bool IsUntouched(WatchSet watches, long applied, bool hasBlockedMoves, RaftLog log)
     {
         long index = applied + 1;
         while (index <= log.Last.Index)
@@ -59,7 +59,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
             foreach (ref readonly LogEntry entry in entries)
             {
                 if (entry.Type == EntryType.Application
-                    && (hasSecondKeyWriters || MayChange(watches, entry.Payload.Span)))
+                    && (hasBlockedMoves || MayChange(watches, entry.Payload.Span)))
                 {
                     return false;
                 }
@@ -110,7 +110,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
             command = table.Lookup(args);
         }
 
-        if (command?.Has(CommandTraits.Selects) == true)
+        if (command?.Has(CommandTraits.SelectsDatabase) == true)
             database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
 
         if (command is null || !command.EntersLog)

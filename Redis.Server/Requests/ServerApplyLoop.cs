@@ -63,7 +63,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     /// <summary>
     /// The number of blocked commands that will write a second key when they are woken, as BLMOVE does. Thread-safe.
     /// </summary>
-    public int SecondKeyWriterCount => _context.Databases.Blocked.SecondKeyWriters;
+    public int BlockedMoveCount => _context.Databases.Blocked.BlockedMoveCount;
 
     public void Add(in Work work)
     {

@@ -6,18 +6,18 @@ namespace Redis.Server;
 /// The watched keys that a follower forwards with a transaction, for the leader's <see cref="LegacyWatchCheck"/>.
 /// </summary>
 /// <param name="AppliedIndex">The follower's applied index, up to which the keys are unchanged.</param>
-/// <param name="HasSecondKeyWriters">
+/// <param name="HasBlockedMoves">
 /// Whether, at that index, a blocked command had a destination key, as BLMOVE does. Any later entry could wake that
 /// command, which would then write a key that does not appear in the entry.
 /// </param>
 /// <param name="Watches">The watched keys.</param>
-internal sealed record WatchCondition(long AppliedIndex, bool HasSecondKeyWriters, WatchSet Watches)
+internal sealed record WatchCondition(long AppliedIndex, bool HasBlockedMoves, WatchSet Watches)
     : IProposalCondition
 {
     /// <summary>
     /// A condition that always fails, because its applied index (-1) precedes the start of every log.
     /// </summary>
-    public static WatchCondition Unmet { get; } = new(AppliedIndex: -1, HasSecondKeyWriters: false, new WatchSet());
+    public static WatchCondition Unmet { get; } = new(AppliedIndex: -1, HasBlockedMoves: false, new WatchSet());
 
     /// <summary>The encoded length: Applied, Moves, the earliest expiry, and each database with its keys.</summary>
     public int Length
@@ -39,7 +39,7 @@ internal sealed record WatchCondition(long AppliedIndex, bool HasSecondKeyWriter
     public void Write(Span<byte> destination)
     {
         PayloadWriter writer = new PayloadWriter(destination)
-            .Put(AppliedIndex).Put((byte)(HasSecondKeyWriters ? 1 : 0)).Put(Watches.EarliestExpiry)
+            .Put(AppliedIndex).Put((byte)(HasBlockedMoves ? 1 : 0)).Put(Watches.EarliestExpiry)
             .Put(Watches.Databases.Count);
         foreach (WatchedKeys keys in Watches.Databases)
         {

@@ -186,12 +186,12 @@ internal sealed class LoneDriver
         string[] sent = [.. wire.Frames.Where(frame => PeerCodec.Kind(frame) == PeerFrame.NamedProposals).Select(frame =>
         {
             ByteReader reader = PeerCodec.Open(frame);
-            (ForwardingHead head, int count) = ForwardingCodec.ReadHead(ref reader);
+            (ForwardingFrameInfo head, int count) = ForwardingCodec.ReadFrameInfo(ref reader);
             List<string> words = [];
             while (words.Count < count)
                 words.Add(Show(ForwardingCodec.ReadEntry(ref reader, this).Payload));
 
-            return (head.IsFirst ? "> " : "") + string.Join(' ', words);
+            return (head.StartsAtOldest ? "> " : "") + string.Join(' ', words);
         })];
         wire.Frames.Clear();
         return sent;

@@ -102,7 +102,7 @@ internal sealed class ForwardedProposalTests
                 _names.SetSequence(entries[^1].Payload, number);
             }
 
-            ForwardingCodec.Write(this, new ForwardingHead(_node.Server.Term, Run, oldest, isFirst), entries);
+            ForwardingCodec.Write(this, new ForwardingFrameInfo(_node.Server.Term, Run, oldest, isFirst), entries);
             ByteReader request = PeerCodec.Open(_frames[0]);
             // only rules look at the log
             _intake.Receive(_node.Server, log: null!, from: 2, ref request, mayKeep: true);

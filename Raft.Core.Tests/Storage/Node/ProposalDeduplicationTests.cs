@@ -245,7 +245,7 @@ internal sealed class ProposalDeduplicationTests
 
                 if (_random.Next(30) == 0)
                 {
-                    run.IsOpen = false;
+                    run.AcceptsProposals = false;
                     _members[number].FromLeader.Enqueue((name, PutOff));
                     return;
                 }

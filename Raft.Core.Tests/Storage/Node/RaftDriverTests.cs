@@ -170,7 +170,7 @@ internal sealed class RaftDriverTests
     {
         _node.Lead();
         _node.Receive(queue => ForwardingCodec.Write(
-            queue, new ForwardingHead(_node.Term + later, 7, 1, IsFirst: true), [new(_node.Named(1, "a"), null)]));
+            queue, new ForwardingFrameInfo(_node.Term + later, 7, 1, StartsAtOldest: true), [new(_node.Named(1, "a"), null)]));
         Assert.That(_node.Appended.SingleOrDefault(), Is.EqualTo(appended));
     }
 

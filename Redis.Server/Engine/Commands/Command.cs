@@ -175,7 +175,7 @@ internal class Command
     /// commands may run inline on a network thread. The quick commands are those with Redis's "fast" flag, plus those
     /// that lack the flag only because they take many keys.
     /// </summary>
-    public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.Quick);
+    public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.MayRunInline);
 
     /// <summary>Selects the quick calls of a command that is not always quick.</summary>
     public CallPredicate? QuickIf { get; init; }

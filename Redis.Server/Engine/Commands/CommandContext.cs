@@ -117,7 +117,7 @@ internal sealed class CommandContext
     /// Called after a synchronous FLUSHDB or FLUSHALL, so that client tracking sends its invalidation messages before
     /// the command's reply.
     /// </summary>
-    public Action Flushed { get; set; } = static () => { };
+    public Action OnDatabaseFlushed { get; set; } = static () => { };
 
     /// <summary>
     /// Cluster time in milliseconds since the Unix epoch: the timestamp that the leader gave the entry being applied. A
@@ -133,7 +133,7 @@ internal sealed class CommandContext
     /// <summary>
     /// For an entry, <see cref="Now"/>. For a read, the leader's clock, which advances even while the log is idle.
     /// </summary>
-    public long TimeOfDay => Math.Max(Now, Databases.Clock);
+    public long LeaderClockNow => Math.Max(Now, Databases.Clock);
 
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
     public EntryPosition Entry { get; private set; }

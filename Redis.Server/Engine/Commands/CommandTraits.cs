@@ -7,7 +7,7 @@ internal enum CommandTraits
     None = 0,
 
     /// <summary>The command is cheap enough to run on a network thread (<see cref="Command.IsQuick"/>).</summary>
-    Quick = 1 << 0,
+    MayRunInline = 1 << 0,
 
     /// <summary>
     /// The command checks its caller's permissions while it runs, because it runs other commands or reads keys that its
@@ -22,7 +22,7 @@ internal enum CommandTraits
     EndsTransaction = 1 << 3,
 
     /// <summary>The first argument selects the database for subsequent commands (SELECT).</summary>
-    Selects = 1 << 4,
+    SelectsDatabase = 1 << 4,
 
     /// <summary>The command removes all keys of the selected database.</summary>
     EmptiesDatabase = 1 << 5,

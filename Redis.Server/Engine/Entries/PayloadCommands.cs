@@ -50,7 +50,7 @@ internal sealed class PayloadCommands(CommandTable table)
             if (args.Is(0, "exec"u8))
                 continue; // its conditions have no reply
 
-            if (command?.Has(CommandTraits.Selects) == true && reply[0] == '+'
+            if (command?.Has(CommandTraits.SelectsDatabase) == true && reply[0] == '+'
                 && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
             {
                 before = (int)number;

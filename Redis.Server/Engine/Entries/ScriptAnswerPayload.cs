@@ -16,10 +16,10 @@ internal static class ScriptAnswerPayload
     private static ReadOnlySpan<ScriptVerdict> Verdicts =>
         [ScriptVerdict.Killed, ScriptVerdict.Continue, ScriptVerdict.OutOfMemory];
 
-    public static byte[] Build(long entry, int queryNumber, ScriptVerdict verdict, ReadOnlySpan<byte> reply)
+    public static byte[] Build(long scriptIndex, int queryNumber, ScriptVerdict verdict, ReadOnlySpan<byte> reply)
     {
         byte[] payload = new byte[HeaderSize + reply.Length];
-        new PayloadWriter(payload).Put(EntryPayload.ScriptAnswer).Put(entry).Put(queryNumber)
+        new PayloadWriter(payload).Put(EntryPayload.ScriptAnswer).Put(scriptIndex).Put(queryNumber)
             .Put((byte)Verdicts.IndexOf(verdict)).Put(reply);
         return payload;
     }

@@ -3,7 +3,7 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// EXPIRE, TTL and related commands. Expiry times are stored as absolute milliseconds of cluster time. Writes count
 /// from <see cref="CommandContext.Now"/>, the timestamp of the log entry, so that all nodes store the same time. TTL
-/// counts from <see cref="CommandContext.TimeOfDay"/>, which for a read advances even while the log is idle.
+/// counts from <see cref="CommandContext.LeaderClockNow"/>, which for a read advances even while the log is idle.
 /// </summary>
 internal static class ExpireCommands
 {
@@ -58,10 +58,10 @@ internal static class ExpireCommands
     }
 
     public static void Ttl(CommandContext context, CommandArgs args) =>
-        ReplyTtl(context, args[1], context.TimeOfDay, isSeconds: true);
+        ReplyTtl(context, args[1], context.LeaderClockNow, isSeconds: true);
 
     public static void PTtl(CommandContext context, CommandArgs args) =>
-        ReplyTtl(context, args[1], context.TimeOfDay, isSeconds: false);
+        ReplyTtl(context, args[1], context.LeaderClockNow, isSeconds: false);
 
     public static void ExpireTime(CommandContext context, CommandArgs args) =>
         ReplyTtl(context, args[1], baseTime: 0, isSeconds: true);

@@ -9,7 +9,7 @@ internal static class KeyCommands
     [
         new("del", -2, CommandFlags.Write, AclCategories.Keyspace, Del,
             Keys.Range(1, -1, KeyFlags.Remove | KeyFlags.Delete))
-        { Traits = CommandTraits.Quick },
+        { Traits = CommandTraits.MayRunInline },
         new("unlink", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, Unlink,
             Keys.Range(1, -1, KeyFlags.Remove | KeyFlags.Delete)),
         new("exists", -2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Keyspace, Exists,
@@ -147,7 +147,7 @@ internal static class KeyCommands
     private static void EndFlush(CommandContext context, CommandArgs args)
     {
         if (!context.IsInTransaction && !IsAsync(args))
-            context.Flushed();
+            context.OnDatabaseFlushed();
 
         context.Reply.Ok();
     }

@@ -15,8 +15,8 @@ internal static class KeylessCommands
         {
             case "time":
                 reply.ArrayHeader(2);
-                reply.BulkInteger(context.TimeOfDay / 1000);
-                reply.BulkInteger(context.TimeOfDay % 1000 * 1000);
+                reply.BulkInteger(context.LeaderClockNow / 1000);
+                reply.BulkInteger(context.LeaderClockNow % 1000 * 1000);
                 break;
             case "wait" or "waitaof":
                 // A script cannot block, and the number of replicas that have persisted the entry is not deterministic.

@@ -499,7 +499,7 @@ internal sealed class ScriptEngine : IDisposable
     private int Clock(LuaThread lua)
     {
         const double InstructionsPerSecond = 1e8;
-        lua.Push(_context.TimeOfDay / 1000.0 + _machine.InstructionsUsed / InstructionsPerSecond);
+        lua.Push(_context.LeaderClockNow / 1000.0 + _machine.InstructionsUsed / InstructionsPerSecond);
         return 1;
     }
 

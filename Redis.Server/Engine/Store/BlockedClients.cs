@@ -95,14 +95,14 @@ internal sealed class BlockedClients
     private readonly Dictionary<int, Dict<List<BlockedClient>>> _byKey = [];
     private readonly Dictionary<ulong, BlockedClient> _byToken = [];
     private readonly Queue<(int Database, byte[] Key)> _ready = new();
-    private volatile int _secondKeyWriters;
+    private volatile int _blockedMoveCount;
     private long _lastWakeCheck;
 
     /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
     /// <summary>The number of waiters that will modify a second key. May be read from any thread.</summary>
-    public int SecondKeyWriters => _secondKeyWriters;
+    public int BlockedMoveCount => _blockedMoveCount;
 
     /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>
     public IEnumerable<BlockedClient> InArrivalOrder => _byId.Values;
@@ -149,7 +149,7 @@ internal sealed class BlockedClients
     public void Add(BlockedClient client)
     {
         _byId.Add(client.Id, client);
-        _secondKeyWriters += client.WritesSecondKey ? 1 : 0;
+        _blockedMoveCount += client.WritesSecondKey ? 1 : 0;
         if (client.Deadline != long.MaxValue)
             _byDeadline.Add((client.Deadline, client.Id));
         if (client.MayClaim)
@@ -182,7 +182,7 @@ internal sealed class BlockedClients
         _byId.Remove(client.Id);
         if (client.Once is { } once)
             _byToken.Remove(SipHash.Hash(once.Token));
-        _secondKeyWriters -= client.WritesSecondKey ? 1 : 0;
+        _blockedMoveCount -= client.WritesSecondKey ? 1 : 0;
         _byDeadline.Remove((client.Deadline, client.Id));
         _byWake.Remove((client.WakeAt, client.Id));
         Dict<List<BlockedClient>> byKey = _byKey[client.Database];

@@ -194,7 +194,7 @@ internal sealed class DigestView
     {
         key.Add((long)value.Type);
         StrongBox<Digest> digest = new(key);
-        foreach (int bytes in value.AddInParts(digest))
+        foreach (int bytes in value.AddToDigestInSteps(digest))
             yield return bytes;
 
         _sum.AddUnordered(digest.Value);

@@ -124,12 +124,12 @@ internal abstract class HashTable<TItem>
         }
 
         ref Entry entry = ref At(index);
-        LinkTo(entry.Hash, index) = entry.Next;
+        FindLinkTo(entry.Hash, index) = entry.Next;
         int last = Count - 1;
         ref Entry moved = ref At(last);
         if (index != last)
         {
-            LinkTo(moved.Hash, last) = index + 1;
+            FindLinkTo(moved.Hash, last) = index + 1;
             entry = moved;
         }
 
@@ -331,7 +331,7 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>Returns the link that points to an entry: its bucket, or its predecessor's Next.</summary>
-    private ref int LinkTo(uint hash, int index)
+    private ref int FindLinkTo(uint hash, int index)
     {
         ref int link = ref Bucket(hash);
         while (link != index + 1)

@@ -71,5 +71,5 @@ internal abstract class RedisObject
     /// bytes hashed in each step. If log entries are applied between the steps, call this on a copy from
     /// <see cref="Freeze"/>.
     /// </summary>
-    public abstract IEnumerable<int> AddInParts(StrongBox<Digest> digest);
+    public abstract IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest);
 }

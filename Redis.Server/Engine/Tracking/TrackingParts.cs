@@ -9,7 +9,7 @@ internal static class TrackingParts
         public Invalidations Invalidations => context.Parts.Get(static ownerContext =>
         {
             Invalidations invalidations = new(ownerContext.Databases);
-            ownerContext.Flushed = () => invalidations.FlushOwnChanges(beforeReply: true);
+            ownerContext.OnDatabaseFlushed = () => invalidations.FlushOwnChanges(beforeReply: true);
             return invalidations;
         });
     }

@@ -23,7 +23,7 @@ internal static class ClientDescription
     private static string Describe(ClientConnection client, string command)
     {
         ClientSession session = client.Session;
-        Subscriptions subscriptions = client.Local.Subscriptions;
+        Subscriptions subscriptions = client.ApplySide.Subscriptions;
         TransactionQueue transaction = client.Transaction;
         long now = Platform.TickCount;
         (int used, int free) = client.QueryBuffer;
@@ -36,7 +36,7 @@ internal static class ClientDescription
             $"id={session.Id} addr={session.Address} laddr={session.LocalAddress} fd={client.Handle} name={session.Name} age={session.AgeSeconds} " +
             $"idle={(now - session.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
             $"psub={subscriptions.Count(SubscriptionKind.Pattern)} ssub={subscriptions.Count(SubscriptionKind.ShardChannel)} multi={multi} " +
-            $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.Local.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
+            $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.ApplySide.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
             $"obl={Math.Min(waiting, ReplyBuffer)} oll={(overflow + ReplyBuffer - 1) / ReplyBuffer} omem={overflow} " +
             $"omem-shared=0 omem-unshared={overflow} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} " +
             $"cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
@@ -50,8 +50,8 @@ internal static class ClientDescription
     {
         string flags = string.Concat(
             client.IsReplica ? "S" : "",
-            client.Local.IsMonitor ? "O" : "",
-            client.Local.Subscriptions.Total > 0 ? "P" : "",
+            client.ApplySide.IsMonitor ? "O" : "",
+            client.ApplySide.Subscriptions.Total > 0 ? "P" : "",
             client.Transaction.IsOpen || client.Transaction.InFlight.Count >= 0 ? "x" : "",
             client.IsPaused || client.Requests.BlockedEntry is not null || client.Requests.Wait is not null ? "b" : "",
             client.Requests.Tracking is not null ? "t" : "",

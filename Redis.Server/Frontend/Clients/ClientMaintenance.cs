@@ -46,7 +46,7 @@ internal sealed class ClientMaintenance(
             if (idle > 0 && now - client.Session.LastActiveAt > idle && client.MayTimeOut)
                 client.Kill();
             else
-                client.Local.KillIfTooSlow();
+                client.ApplySide.KillIfTooSlow();
 
             client.Requests.TrimExcess();
             if (now - client.Session.LastActiveAt > QuietMilliseconds)

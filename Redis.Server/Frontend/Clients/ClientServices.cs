@@ -41,7 +41,7 @@ internal sealed class ClientServices
     /// <summary>The keys that clients cache (CLIENT TRACKING).</summary>
     public required Invalidations Invalidations { get; init; }
 
-    public ClientPause Pause { get; } = new();
+    public ClientPause ClientPause { get; } = new();
 
     public required Channels Channels { get; init; }
 

@@ -113,7 +113,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     {
         if (Subscriptions.Total == 0)
         {
-            Requests.IsMuted = true;
+            Requests.DropsReplies = true;
             CloseAfterPending();
         }
     }

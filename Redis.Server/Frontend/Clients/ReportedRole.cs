@@ -99,8 +99,8 @@ internal sealed class ReportedRole(ClientServices services)
                 continue;
             }
 
-            client.Local.CloseWhenIdle();
-            notifies |= client.Session.IsStackExchange && client.Local.ReceivesPushes;
+            client.ApplySide.CloseWhenIdle();
+            notifies |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
         }
 
         // CloseWhenIdle never closes a subscribed connection, so ask StackExchange.Redis to query the roles again.

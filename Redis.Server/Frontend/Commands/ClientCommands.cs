@@ -36,7 +36,7 @@ internal static class ClientCommands
             new LocalCommand("unpause", 2, CommandFlags.Admin | Connection, AclCategories.Connection,
                 (client, _, reply) =>
             {
-                client.Services.Pause.End();
+                client.Services.ClientPause.End();
                 reply.Ok();
             }),
             new LocalCommand("reply", 3, Connection, AclCategories.Connection, SetReplyMode),
@@ -211,7 +211,7 @@ internal static class ClientCommands
         }
         else
         {
-            client.Services.Pause.Begin(args.Count == 4 && args.Is(3, "write"u8) ? PauseKind.Write : PauseKind.All,
+            client.Services.ClientPause.Begin(args.Count == 4 && args.Is(3, "write"u8) ? PauseKind.Write : PauseKind.All,
                 milliseconds);
             reply.Ok();
         }
@@ -222,7 +222,7 @@ internal static class ClientCommands
         if (args.Is(2, "on"u8))
         {
             client.Requests.ReplyMode = ReplyMode.On;
-            reply.IsMuted = client.Requests.IsMuted;
+            reply.IsMuted = client.Requests.DropsReplies;
             reply.Ok();
         }
         else if (args.Is(2, "off"u8))
@@ -283,7 +283,7 @@ internal static class ClientCommands
         else
         {
             target.Kill();
-            target.Local.EndPushes();
+            target.ApplySide.EndPushes();
         }
     }
 }

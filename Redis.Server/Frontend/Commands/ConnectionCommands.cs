@@ -25,7 +25,7 @@ internal static class ConnectionCommands
             AllowsPipelining = true,
             OnArrival = SelectOnArrival,
             Handler = DatabaseCommands.Select,
-            Traits = CommandTraits.Selects,
+            Traits = CommandTraits.SelectsDatabase,
         },
         new LocalCommand("auth", -2, NoAuth, AclCategories.Connection, Auth),
         new LocalCommand("hello", -1, NoAuth, AclCategories.Connection, Hello),
@@ -257,9 +257,9 @@ internal static class ConnectionCommands
             client.Services.Host.ApplyLoop.Unwatch(watches);
 
         client.Requests.Watches = null;
-        client.Local.EndPushes();
+        client.ApplySide.EndPushes();
         client.Requests.ReplyMode = ReplyMode.On;
-        reply.IsMuted = client.Requests.IsMuted;
+        reply.IsMuted = client.Requests.DropsReplies;
         client.Session.IsExemptFromEviction = false;
         client.Requests.IsNoTouch = false;
         client.Session.Name = "";

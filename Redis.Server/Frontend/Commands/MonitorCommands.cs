@@ -20,11 +20,11 @@ internal static class MonitorCommands
     private static void Watch(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // As in Redis, a repeated MONITOR gets no reply.
-        if (client.Local.IsMonitor || client.Requests.HasInputEnded)
+        if (client.ApplySide.IsMonitor || client.Requests.HasInputEnded)
             return;
 
-        client.Local.IsMonitor = true;
-        client.Services.Meter.Monitors.Add(client.Local);
+        client.ApplySide.IsMonitor = true;
+        client.Services.Meter.Monitors.Add(client.ApplySide);
         reply.Ok();
     }
 }

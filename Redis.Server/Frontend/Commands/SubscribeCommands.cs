@@ -86,7 +86,7 @@ internal static class SubscribeCommands
         if (Array.Find(names, name => !rights.AllowsChannel(name, kind == SubscriptionKind.Pattern)) is not { } denied)
             return null;
 
-        client.Local.OnDenied(AclReason.Channel, AclContext.TopLevel, AclText.Decode(denied));
+        client.ApplySide.OnDenied(AclReason.Channel, AclContext.TopLevel, AclText.Decode(denied));
         return "NOPERM No permissions to access a channel";
     }
 
@@ -105,7 +105,7 @@ internal static class SubscribeCommands
         if (!client.Requests.HasInputEnded)
         {
             bool wasMuted = reply.IsMuted;
-            reply.IsMuted = client.Requests.IsMuted;
+            reply.IsMuted = client.Requests.DropsReplies;
             write();
             reply.IsMuted = wasMuted;
         }
@@ -121,10 +121,10 @@ internal static class SubscribeCommands
         };
         foreach (byte[] name in names)
         {
-            client.Local.Channels.Subscribe(client.Local, kind, name);
+            client.ApplySide.Channels.Subscribe(client.ApplySide, kind, name);
             Confirm(reply, word);
             reply.BulkString(name);
-            reply.Integer(client.Local.Subscriptions.CountShownWith(kind));
+            reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
     }
 
@@ -137,21 +137,21 @@ internal static class SubscribeCommands
             _ => "sunsubscribe"u8,
         };
         if (names.Length == 0)
-            names = client.Local.Subscriptions.NamesOf(kind);
+            names = client.ApplySide.Subscriptions.NamesOf(kind);
 
         if (names.Length == 0)
         {
             Confirm(reply, word);
             reply.Null();
-            reply.Integer(client.Local.Subscriptions.CountShownWith(kind));
+            reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
 
         foreach (byte[] name in names)
         {
-            client.Local.Channels.Unsubscribe(client.Local, kind, name);
+            client.ApplySide.Channels.Unsubscribe(client.ApplySide, kind, name);
             Confirm(reply, word);
             reply.BulkString(name);
-            reply.Integer(client.Local.Subscriptions.CountShownWith(kind));
+            reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
     }
 

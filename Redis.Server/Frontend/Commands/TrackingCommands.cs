@@ -23,7 +23,7 @@ internal static class TrackingCommands
 
         if (args.Is(2, "off"u8))
         {
-            client.Local.EndTracking();
+            client.ApplySide.EndTracking();
             reply.Ok();
         }
         else if (!args.Is(2, "on"u8))
@@ -42,7 +42,7 @@ internal static class TrackingCommands
         }
         else
         {
-            TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.Local);
+            TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.ApplySide);
             session.Modes = modes;
             session.Redirect = redirect;
             session.IsRedirectBroken = false;

@@ -29,8 +29,8 @@ internal sealed class ClientConnection
         _services = services;
         _socket = new ClientSocket(transport, session, () => LogOutOfMemory("reply"));
         Session = session;
-        Local = new LocalClient(services, this);
-        Requests = new RequestStream(Local, Output);
+        ApplySide = new LocalClient(services, this);
+        Requests = new RequestStream(ApplySide, Output);
         Transaction = new TransactionQueue(services.Clients.CountQueued);
         Pipeline = new RequestPipeline(services, this, _socket);
     }
@@ -52,7 +52,7 @@ internal sealed class ClientConnection
     public bool HasLostUser => Session.User.IsDeleted || _hasLostUser;
 
     /// <summary>The side of the connection that the apply thread uses.</summary>
-    public LocalClient Local { get; }
+    public LocalClient ApplySide { get; }
 
     public ClientServices Services => _services;
 
@@ -88,7 +88,7 @@ internal sealed class ClientConnection
     /// </summary>
     public bool IsOfType(string type) =>
         (type == "slave" ? "replica" : type)
-            == (IsReplica ? "replica" : Local.Subscriptions.Total > 0 ? "pubsub" : "normal");
+            == (IsReplica ? "replica" : ApplySide.Subscriptions.Total > 0 ? "pubsub" : "normal");
 
     /// <summary>
     /// Whether the client's next request waits for the end of CLIENT PAUSE, or for a leader. Thread-safe.
@@ -97,13 +97,13 @@ internal sealed class ClientConnection
 
     /// <summary>Whether the timeout option may disconnect the client for being idle.</summary>
     public bool MayTimeOut =>
-        (Requests.InFlight == 0 || Requests.IsBackedUp) && !Local.ReceivesPushes && !IsPaused && _peer is null
+        (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsPaused && _peer is null
             && _replica is null;
 
     /// <summary>
     /// A RESP2 client with subscriptions may call only a few commands, because messages would be taken for replies.
     /// </summary>
-    public bool IsInSubscribedMode => Local.Subscriptions.Total > 0 && Requests.ProtocolVersion == 2;
+    public bool IsInSubscribedMode => ApplySide.Subscriptions.Total > 0 && Requests.ProtocolVersion == 2;
 
     public SendQueue Output => _socket.Output;
 
@@ -115,11 +115,11 @@ internal sealed class ClientConnection
 
     /// <summary>The bytes received and not yet run, and the free space after them.</summary>
     public (int Used, int Free) QueryBuffer =>
-        (_socket.Length + Local.RequestBytes, Math.Max(0, _socket.Capacity - _socket.Length - Local.RequestBytes));
+        (_socket.Length + ApplySide.RequestBytes, Math.Max(0, _socket.Capacity - _socket.Length - ApplySide.RequestBytes));
 
     /// <summary>The memory that the client uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
     public long MemoryBytes => BaseBytes + _socket.Capacity + Output.Capacity + Transaction.Bytes +
-        Local.ArgumentBytes + Local.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
+        ApplySide.ArgumentBytes + ApplySide.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0);
 
     /// <summary>Serves the client until either side ends the connection.</summary>
     /// <param name="isOverLimit">
@@ -146,7 +146,7 @@ internal sealed class ClientConnection
         }
         finally
         {
-            Requests.IsMuted |= !_closing;
+            Requests.DropsReplies |= !_closing;
             OnInputEnded();
             Unwatch();
             Transaction.Close();
@@ -171,7 +171,7 @@ internal sealed class ClientConnection
     /// Whether the client has no unanswered request and gets no push messages, so that a reply can bypass the apply
     /// loop.
     /// </summary>
-    public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !Local.ReceivesPushes
+    public bool IsIdle => Pipeline.IsEmpty && !Requests.WantsNoReply && !ApplySide.ReceivesPushes
         && !Transaction.IsOpen && Requests.Tracking is null;
 
     /// <summary>Answers an idle client from the network thread.</summary>
@@ -184,7 +184,7 @@ internal sealed class ClientConnection
     /// <summary>Ends the connection at once (CLIENT KILL, output limits, time-out).</summary>
     public void Kill()
     {
-        Requests.IsMuted = true;
+        Requests.DropsReplies = true;
         _services.Clients.Remove(this);
         _socket.Abort();
     }
@@ -253,11 +253,11 @@ internal sealed class ClientConnection
     public void OnInputEnded()
     {
         Requests.HasInputEnded = true;
-        if (Requests.InFlight > 0 || Local.ReceivesPushes || Requests.Tracking is not null)
+        if (Requests.InFlight > 0 || ApplySide.ReceivesPushes || Requests.Tracking is not null)
         {
             _services.Host.ApplyLoop.Post(() =>
             {
-                Local.EndPushes();
+                ApplySide.EndPushes();
                 _services.Host.ApplyLoop.Unblock(Requests, UnblockReason.Disconnected);
             });
         }
@@ -312,7 +312,7 @@ internal sealed class ClientConnection
 
             if (needsInput
                 && (Requests.HasInputEnded
-                    || !_socket.Add(await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
+                    || !_socket.TryAppendReceived(await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
             {
                 OnInputEnded();
                 _closing = true;

@@ -62,14 +62,14 @@ internal sealed class ClientSocket
     public ValueTask YieldIfBusyAsync() => _input.YieldIfBusyAsync();
 
     /// <summary>
-    /// Waits for input. The caller passes the result to <see cref="Add"/>; an async method that did both would add a
+    /// Waits for input. The caller passes the result to <see cref="TryAppendReceived"/>; an async method that did both would add a
     /// state machine to every request.
     /// </summary>
     /// <param name="needed">The minimum length of the incomplete request.</param>
     public ValueTask<int> ReceiveAsync(int needed) => _input.ReceiveAsync(needed);
 
     /// <summary>Appends the received bytes to <see cref="Unread"/>; false at the end of the input.</summary>
-    public bool Add(int received)
+    public bool TryAppendReceived(int received)
     {
         _session.LastActiveAt = Platform.TickCount;
         _bytesReceived += received;
@@ -95,7 +95,7 @@ internal sealed class ClientSocket
             return true;
         }
 
-        return Add(await ReceiveAsync(needed).ConfigureAwait(false));
+        return TryAppendReceived(await ReceiveAsync(needed).ConfigureAwait(false));
     }
 
     /// <summary>Sends the queued replies, and completes when they are sent or the connection has failed.</summary>

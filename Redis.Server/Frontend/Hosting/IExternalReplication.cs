@@ -12,13 +12,13 @@ internal sealed record ReplicaStatus(string Host, int Port, string State, long O
 
 /// <summary>The replication id and offsets that INFO replication and ROLE report.</summary>
 /// <param name="Id">The replication id.</param>
-/// <param name="First">The offset before the oldest data that is retained.</param>
+/// <param name="BeforeOldest">The offset before the oldest data that is retained.</param>
 /// <param name="Last">The newest offset.</param>
 /// <param name="Applied">The offset that this node has applied.</param>
 /// <param name="BacklogSize">Bytes that are retained for replicas.</param>
 /// <param name="IndexToOffset">Converts a log index to an offset.</param>
 internal sealed record ReplicationOffsets(
-    string Id, long First, long Last, long Applied, long BacklogSize, Func<long, long> IndexToOffset);
+    string Id, long BeforeOldest, long Last, long Applied, long BacklogSize, Func<long, long> IndexToOffset);
 
 /// <summary>
 /// Replication with servers outside the Raft group, which a module may provide. INFO replication, ROLE and WAIT report

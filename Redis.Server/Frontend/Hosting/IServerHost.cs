@@ -25,7 +25,7 @@ internal interface IServerHost : IRequestHost
     Admission Admission { get; }
 
     /// <summary>Holds clients' requests back while there is no leader.</summary>
-    ElectionPause Pause { get; }
+    ElectionPause ElectionPause { get; }
 
     /// <summary>Set by the module that connects this group to others, before the node starts.</summary>
     new IShardRouter? Router { get; set; }

@@ -37,8 +37,8 @@ internal static class ReplicationInfo
             ("second_repl_offset", -1),
             ("repl_backlog_active", status is null ? 0 : 1),
             ("repl_backlog_size", offsets.BacklogSize),
-            ("repl_backlog_first_byte_offset", status is null ? 0 : offsets.First + 1),
-            ("repl_backlog_histlen", offsets.Last - offsets.First));
+            ("repl_backlog_first_byte_offset", status is null ? 0 : offsets.BeforeOldest + 1),
+            ("repl_backlog_histlen", offsets.Last - offsets.BeforeOldest));
     }
 
     public static void WriteRole(RespWriter reply, ClientServices services, bool asFollower)
@@ -116,7 +116,7 @@ internal static class ReplicationInfo
     private static ReplicationOffsets OffsetsOf(ClientServices services, RaftStatus? status) =>
         services.ExternalReplication?.Offsets ?? new ReplicationOffsets(
             services.Host.Self.ClusterId.PadRight(40, '0'),
-            First: status?.LogBase.Index ?? 0,
+            BeforeOldest: status?.LogBase.Index ?? 0,
             Last: status?.Cursors.Last ?? 0,
             services.Host.ApplyLoop.AppliedIndex,
             services.Host.Consensus.Read((_, log) => log.FileSize, 0L),

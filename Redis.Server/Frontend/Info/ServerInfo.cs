@@ -148,10 +148,10 @@ internal sealed class ServerInfo
             ("maxclients", _services.Options.MaxClients),
             ("client_recent_max_input_buffer", input),
             ("client_recent_max_output_buffer", output),
-            ("blocked_clients", _services.Host.ApplyLoop.BlockedClients + _services.Pause.PausedClients
+            ("blocked_clients", _services.Host.ApplyLoop.BlockedClients + _services.ClientPause.PausedClients
                 + _services.Clients.InAnyOrder.Count(client => client.Requests.Wait is not null)),
             ("tracking_clients", _services.Invalidations.ClientCount),
-            ("pubsub_clients", _services.Clients.InAnyOrder.Count(client => client.Local.Subscriptions.Total > 0)),
+            ("pubsub_clients", _services.Clients.InAnyOrder.Count(client => client.ApplySide.Subscriptions.Total > 0)),
             ("watching_clients", _services.Databases.Watchers),
             ("active_clients", _services.Clients.InAnyOrder.Count(
                 client => Platform.TickCount - client.Session.LastActiveAt < ActiveMilliseconds)),

@@ -122,7 +122,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     {
         AclRights rights = client.Session.User.Rights;
         bool isOrdinary = (client.Session.IsAuthenticated || services.Users.AllowsAnonymous) && !client.HasLostUser
-            && !client.Transaction.IsOpen && !client.Local.ReceivesPushes && !services.IsOutOfMemory
+            && !client.Transaction.IsOpen && !client.ApplySide.ReceivesPushes && !services.IsOutOfMemory
             && !services.Context.Replacement.IsReadOnly && services.Scripts.Monitor.BusyError is null
             && !services.Commands.HasRenamed && services.Options.Raft.IgnoredCommands.Count == 0;
         return isOrdinary ? rights : null;
@@ -223,7 +223,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private bool MayLackMemory(Command command) =>
         (MayAddData(command) || (command is ScriptCommand && command.MayWrite)
             || (TransactionControl.IsExec(command) && client.Transaction.HasScript))
-        && services.IsOutOfMemory && !pipeline.IsRemote;
+        && services.IsOutOfMemory && !pipeline.IsRoutedToOtherGroup;
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
@@ -242,7 +242,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         if (command is LocalCommand local && local.Refusal(client) is { } refusal)
             return Encoding.ASCII.GetBytes($"-{refusal}\r\n");
 
-        if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRemote && !hasIdempotencyToken)
+        if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRoutedToOtherGroup && !hasIdempotencyToken)
             return OutOfMemoryReply.Build(services.Databases);
 
         if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken
@@ -257,7 +257,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
                 $"-ERR Can't execute '{command.FullName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n");
         }
 
-        if (client.Local.IsMonitor && AccessesData(command))
+        if (client.ApplySide.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
         return command.Has(CommandFlags.AllowBusy) ? null : services.Scripts.Monitor.BusyError;
@@ -270,7 +270,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// catching up.
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
-        client.Transaction.IsOpen ? !services.Host.Pause.IsCatchingUp : services.Host.Consensus.IsUpToDateLeader;
+        client.Transaction.IsOpen ? !services.Host.ElectionPause.IsCatchingUp : services.Host.Consensus.IsUpToDateLeader;
 
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);

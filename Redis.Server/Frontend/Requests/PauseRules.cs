@@ -22,13 +22,13 @@ internal static class PauseRules
         }
 
         ClientServices services = client.Services;
-        if (services.Host.Pause.IsActive && NeedsLeader(client, command, args))
+        if (services.Host.ElectionPause.IsActive && NeedsLeader(client, command, args))
             return true;
 
-        return services.Pause.Kind switch
+        return services.ClientPause.Kind switch
         {
             PauseKind.All => true,
-            PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.WaitsInPause,
+            PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.IsHeldByWritePause,
             PauseKind.Write =>
                 command.MayWrite
                     && !(command is ScriptCommand script && script.IsDeclaredReadOnly(services.Scripts, args)),
@@ -38,7 +38,7 @@ internal static class PauseRules
 
     private static bool NeedsLeader(ClientConnection client, Command command, CommandArgs args)
     {
-        if (client.Services.Host.Admission.State is not (NodeState.Up or NodeState.Loading) || client.Pipeline.IsRemote)
+        if (client.Services.Host.Admission.State is not (NodeState.Up or NodeState.Loading) || client.Pipeline.IsRoutedToOtherGroup)
             return false;
 
         if (client.Transaction.IsOpen)

@@ -55,7 +55,7 @@ internal sealed class RequestPipeline
     public bool IsPaused => _isPaused;
 
     /// <summary>Whether the latest request goes to another shard group.</summary>
-    public bool IsRemote => _route is { IsRemote: true };
+    public bool IsRoutedToOtherGroup => _route is { IsRemote: true };
 
     /// <summary>Whether the latest WATCH or EXEC goes to a different shard group than the watched keys.</summary>
     public bool IsCrossShard => _requests.Watches is not null && _route is { IsCrossShard: true };
@@ -258,7 +258,7 @@ internal sealed class RequestPipeline
 
     private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.LastAnswered || IsAnyPauseActive;
 
-    private bool IsAnyPauseActive => _services.Pause.Kind != PauseKind.None || _services.Host.Pause.IsActive;
+    private bool IsAnyPauseActive => _services.ClientPause.Kind != PauseKind.None || _services.Host.ElectionPause.IsActive;
 
     /// <summary>
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
@@ -323,15 +323,15 @@ internal sealed class RequestPipeline
 
     private async ValueTask WaitForEndOfPauseAsync()
     {
-        _services.Pause.AddPausedClients(1);
+        _services.ClientPause.AddPausedClients(1);
         try
         {
-            await ReceiveUntilAsync(_services.Pause.WaitForEndAsync()).ConfigureAwait(false);
-            await ReceiveUntilAsync(_services.Host.Pause.WaitForEndAsync()).ConfigureAwait(false);
+            await ReceiveUntilAsync(_services.ClientPause.WaitForEndAsync()).ConfigureAwait(false);
+            await ReceiveUntilAsync(_services.Host.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
         }
         finally
         {
-            _services.Pause.AddPausedClients(-1);
+            _services.ClientPause.AddPausedClients(-1);
             _isPaused = false;
             _disconnectedWhileWaiting = _requests.IsGone;
         }

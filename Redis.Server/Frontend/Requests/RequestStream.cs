@@ -119,7 +119,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     // The next properties may be used from any thread.
 
     /// <summary>Whether the connection is closed, so that replies are dropped.</summary>
-    public bool IsMuted { get; set; }
+    public bool DropsReplies { get; set; }
 
     /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
     public bool HasInputEnded
@@ -166,10 +166,10 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         }
     }
 
-    public bool IsGone => HasInputEnded || IsMuted;
+    public bool IsGone => HasInputEnded || DropsReplies;
 
     /// <summary>Whether the reply to the request at the head is dropped.</summary>
-    public bool WantsNoReply => IsMuted || ReplyMode >= ReplyMode.Skip;
+    public bool WantsNoReply => DropsReplies || ReplyMode >= ReplyMode.Skip;
 
     /// <summary>The reply of an aborted EXEC, and of a blocking command that received nothing.</summary>
     public byte[] NullReply => ProtocolVersion == 3 ? Resp3Null : Resp2Null;

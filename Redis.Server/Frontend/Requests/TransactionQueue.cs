@@ -24,7 +24,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     public bool ChangesKeys { get; private set; }
 
     /// <summary>Whether CLIENT PAUSE WRITE holds EXEC back.</summary>
-    public bool WaitsInPause { get; private set; }
+    public bool IsHeldByWritePause { get; private set; }
 
     /// <summary>Whether a queued command reads or changes data.</summary>
     public bool AccessesData { get; private set; }
@@ -83,7 +83,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         HasWrite |= command.EntersLog;
         AccessesData |= command.AccessesData;
         ChangesKeys |= command.ChangesKeys;
-        WaitsInPause |= command.MayWrite;
+        IsHeldByWritePause |= command.MayWrite;
         HasLocal |= command is LocalCommand;
         HasScript |= command is ScriptCommand;
         MayAddData |= command.Has(CommandFlags.DenyOom);
@@ -108,7 +108,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         Token = null;
         HasWrite = false;
         ChangesKeys = false;
-        WaitsInPause = false;
+        IsHeldByWritePause = false;
         AccessesData = false;
         HasLocal = false;
         HasScript = false;

@@ -9,7 +9,7 @@ internal static class BackupMetrics
     {
         MetricRegistry metrics = services.Metrics;
         BackupTimes times = services.Context.BackupTimes;
-        Restoring restoring = services.Context.Restoring;
+        RestoreState restoring = services.Context.RestoreState;
         metrics.Gauge("raft.backup.age.seconds", "Seconds since the last backup, or since startup if there was none",
             () => SinceLastBackup() ?? (Interval() is null ? null : SecondsSince(services.StartedAt)), "s");
         metrics.Gauge("raft.backup.interval.seconds", "backup-every of this node", Interval, "s");

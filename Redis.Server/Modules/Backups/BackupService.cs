@@ -20,7 +20,7 @@ internal sealed class BackupService : IModuleService
         _backups = new ScheduledBackups(services, services.Loggers.CreateLogger<ScheduledBackups>());
         _archiver = new LogArchiver(services, services.Loggers.CreateLogger<LogArchiver>());
         _restoreLog = new RestoreLog(
-            services.Context.Restoring, () => services.Host.Time, services.Loggers.CreateLogger<RestoreLog>()).Attach();
+            services.Context.RestoreState, () => services.Host.Time, services.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(services);
         BackupMetrics.Register(services, _archiver);
         services.InfoRows.Add("raft_warnings", WriteWarnings);
@@ -44,7 +44,7 @@ internal sealed class BackupService : IModuleService
 
     private void WriteWarnings(StringBuilder text)
     {
-        if (_services.Context.Restoring.Progress is { } restore)
+        if (_services.Context.RestoreState.Progress is { } restore)
             InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_services.Host.Time)));
 
         if (_archiver.Warning is { } warning)

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>Logs the beginning and the end of a restore, and warns repeatedly while one makes no progress.</summary>
-internal sealed class RestoreLog(Restoring restoring, Func<long> now, ILogger logger) : IDisposable
+internal sealed class RestoreLog(RestoreState restoring, Func<long> now, ILogger logger) : IDisposable
 {
     private const double StalledSeconds = 10;
     private const long RepeatMilliseconds = 60_000;

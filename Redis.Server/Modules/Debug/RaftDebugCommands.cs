@@ -90,7 +90,7 @@ internal static class RaftDebugCommands
                 DebugPopulate.RunLocally(client, args, reply);
                 return true;
             default:
-                return client.Local.Run(command, args, reply);
+                return client.ApplySide.Run(command, args, reply);
         }
     }
 

@@ -47,7 +47,7 @@ internal sealed class SentinelService : IModuleService
     private void OnMoved(ClientConnection client)
     {
         if (!_services.Options.Raft.FollowerProxy && _services.Topology is null)
-            client.Local.CloseWhenIdle();
+            client.ApplySide.CloseWhenIdle();
     }
 
     /// <summary>
@@ -58,10 +58,10 @@ internal sealed class SentinelService : IModuleService
     {
         foreach (ClientConnection client in _services.Clients.All)
         {
-            bool stays = client.Session.ModulePort is not null || client.Local.ReceivesPushes
+            bool stays = client.Session.ModulePort is not null || client.ApplySide.ReceivesPushes
                 || client.Session.LastCommand.StartsWith("raft", StringComparison.Ordinal);
             if (!stays)
-                client.Local.CloseAfterPending();
+                client.ApplySide.CloseAfterPending();
         }
     }
 }

@@ -23,7 +23,7 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
         context.TermBegan += shards.BeginTerm;
         context.SnapshotParts.Add(shards);
         context.SnapshotParts.Add(shards.Coordination);
-        context.SnapshotParts.Add(shards.Items);
+        context.SnapshotParts.Add(shards.SharedItems);
         context.SnapshotParts.Add(shards.Messages);
     }
 

@@ -14,7 +14,7 @@ internal static class BitmapCommands
     [
         new("setbit", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.Bitmap, SetBit,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
-        { Traits = CommandTraits.Quick | CommandTraits.ModifiesStringInPlace },
+        { Traits = CommandTraits.MayRunInline | CommandTraits.ModifiesStringInPlace },
         new("getbit", 3, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Bitmap, GetBit, Keys.At(1, Reads)),
         new("bitcount", -2, CommandFlags.ReadOnly, AclCategories.Bitmap, BitCount, Keys.At(1, Reads)),
         new("bitpos", -3, CommandFlags.ReadOnly, AclCategories.Bitmap, BitPos, Keys.At(1, Reads)),

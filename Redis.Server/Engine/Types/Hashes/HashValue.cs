@@ -217,7 +217,7 @@ internal sealed class HashValue : RedisObject
             AddField(ref digest, new HashField(cursor.Field, cursor.Value));
     }
 
-    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         if (_table == null)
             AddTo(ref digest.Value); // a listpack has no access by index

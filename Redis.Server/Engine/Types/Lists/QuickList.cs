@@ -113,7 +113,7 @@ internal sealed class QuickList : RedisObject
             digest.Add(cursor.Element);
     }
 
-    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         for (QuickListCursor cursor = First; cursor.IsValid; cursor = cursor.Next())
             yield return digest.Value.Add(cursor.Element);

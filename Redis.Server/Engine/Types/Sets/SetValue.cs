@@ -213,7 +213,7 @@ internal sealed class SetValue : RedisObject
             AddMember(ref digest, index);
     }
 
-    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         for (int index = 0; index < Count; index++)
             yield return AddMember(ref digest.Value, index);

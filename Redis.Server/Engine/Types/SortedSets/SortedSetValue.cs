@@ -178,7 +178,7 @@ internal sealed class SortedSetValue : RedisObject
     /// Adds the members to the digest in an order-independent way, because the copy that <see cref="Freeze"/> returns
     /// has no tree and cannot be walked in score order.
     /// </summary>
-    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         if (_table == null)
             AddPacked(ref digest.Value);

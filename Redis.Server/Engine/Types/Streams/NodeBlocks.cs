@@ -31,7 +31,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// <summary>Allocates a new last node. The previous one must have been closed.</summary>
     /// <param name="entryBytes">The size of the node's first entry.</param>
     /// <param name="streamBytes">The size of all the stream's nodes.</param>
-    public ListPack Begin(int entryBytes, long streamBytes)
+    public ListPack AllocateNode(int entryBytes, long streamBytes)
     {
         if (entryBytes > DefaultNodeSize)
             return ListPack.Create();
@@ -49,7 +49,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     }
 
     /// <summary>Releases the unused capacity of the last node once it is full.</summary>
-    public void Close(ref StreamNode node)
+    public void SealNode(ref StreamNode node)
     {
         if (node.Pack.BackingArray == _block)
             _next = node.ShrinkSlice();

@@ -39,7 +39,7 @@ internal ref struct StreamCursor
     /// <summary>
     /// Creates a forward cursor that resumes after a saved position (a mark), which must still be valid.
     /// </summary>
-    public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamMark before)
+    public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamBookmark before)
         : this(nodes, from, StreamId.Max, isReverse: false, before.NodePosition) => _offsetBefore = before.Offset;
 
     private StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse, IdPosition place)
@@ -72,10 +72,10 @@ internal ref struct StreamCursor
     /// <summary>
     /// Skips the current entry's fields and returns a mark for it, given the stream's count of removed nodes.
     /// </summary>
-    public StreamMark Mark(long removals)
+    public StreamBookmark Bookmark(long removedNodeCount)
     {
         SkipFields();
-        return new StreamMark(Id, _master, _place, _next - _masterEnd, removals);
+        return new StreamBookmark(Id, _master, _place, _next - _masterEnd, removedNodeCount);
     }
 
     /// <summary>Advances to the next entry that is not deleted. Returns false at the end.</summary>

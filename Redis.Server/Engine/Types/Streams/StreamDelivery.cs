@@ -41,7 +41,7 @@ internal static class StreamDelivery
                 ReplyDelivered(context.Reply, ref cursor, idle: 0, deliveries: 0);
             else
                 context.Reply.Entry(ref cursor);
-            group.LastDeliveredMark = stream.Mark(ref cursor);
+            group.LastDeliveredBookmark = stream.Bookmark(ref cursor);
             count++;
         }
         while (count < read.MaxCount && cursor.MoveNext());

@@ -56,7 +56,7 @@ internal sealed class StreamGroup : INamed
     public StreamId LastDeliveredId { get; set; }
 
     /// <summary>A cached position of the last delivered entry; not replicated state.</summary>
-    public StreamMark LastDeliveredMark { get; set; }
+    public StreamBookmark LastDeliveredBookmark { get; set; }
 
     /// <summary>
     /// The number of entries since the stream's creation that the group has read or skipped, or -1 if unknown.

@@ -92,13 +92,13 @@ internal static class StreamPendingCommands
         while (count < maxCount && at.MoveNext())
         {
             PendingEntry entry = at.Current;
-            if (!entry.IsIdle(context.TimeOfDay, idle))
+            if (!entry.IsIdle(context.LeaderClockNow, idle))
                 continue;
             context.Reply.ArrayHeader(4);
             context.Reply.StreamId(entry.Id);
             context.Reply.BulkString(entry.ConsumerName);
             context.Reply.Integer(
-                entry.Consumer is null ? -1 : Math.Max(context.TimeOfDay - entry.DeliveryTime, 0));
+                entry.Consumer is null ? -1 : Math.Max(context.LeaderClockNow - entry.DeliveryTime, 0));
             context.Reply.Integer(entry.DeliveryCount);
             count++;
         }

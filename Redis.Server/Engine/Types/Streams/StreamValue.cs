@@ -22,7 +22,7 @@ internal sealed class StreamValue : RedisObject
     private long _nodeBytes;
 
     // Counts the nodes removed so far. A saved position is valid only while this count is unchanged.
-    private long _removals;
+    private long _removedNodeCount;
 
     public StreamValue()
     {
@@ -171,10 +171,10 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The entries that are new to a group.</summary>
     public StreamCursor UndeliveredTo(StreamGroup group)
     {
-        StreamMark saved = group.LastDeliveredMark;
+        StreamBookmark saved = group.LastDeliveredBookmark;
         if (!group.LastDeliveredId.TryNext(out StreamId first))
             return Range(StreamId.Max, StreamId.Min);
-        return saved.Id == group.LastDeliveredId && saved.Removals == _removals
+        return saved.Id == group.LastDeliveredId && saved.RemovedNodeCount == _removedNodeCount
             && _nodes.IsAt(saved.NodePosition, saved.Node)
             ? new StreamCursor(_nodes, first, saved) : Range(first, StreamId.Max);
     }
@@ -183,7 +183,7 @@ internal sealed class StreamValue : RedisObject
     /// Skips the fields of a cursor's current entry and returns the entry's position, from which a later read can
     /// resume without scanning the node.
     /// </summary>
-    public StreamMark Mark(ref StreamCursor at) => at.Mark(_removals);
+    public StreamBookmark Bookmark(ref StreamCursor at) => at.Bookmark(_removedNodeCount);
 
     /// <summary>The entries between two ids, inclusive, newest first.</summary>
     public StreamCursor ReverseRange(StreamId from, StreamId to) => new(_nodes, from, to, isReverse: true);
@@ -272,7 +272,7 @@ internal sealed class StreamValue : RedisObject
         AddMetadata(ref digest);
     }
 
-    public override IEnumerable<int> AddInParts(StrongBox<Digest> digest)
+    public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         const int partLength = 256;
         for (StreamId? next = StreamId.Min; next is { } first;)
@@ -364,9 +364,9 @@ internal sealed class StreamValue : RedisObject
         if (_nodes.Count > 0)
         {
             ref StreamNode full = ref NodeForWrite(_nodes.Last);
-            _blocks.Close(ref full);
+            _blocks.SealNode(ref full);
             _nodeBytes += full.MemoryBytes;
-            pack = _blocks.Begin(pairs.TotalLength, _nodeBytes);
+            pack = _blocks.AllocateNode(pairs.TotalLength, _nodeBytes);
         }
 
         StreamNode node = StreamNode.Begin(pairs, _nodes.Generation, pack);
@@ -381,7 +381,7 @@ internal sealed class StreamValue : RedisObject
         _nodeBytes -= removed.MemoryBytes;
         _nodes.RemoveAt(place);
         _nodeBytes += _blocks.Remove(id, removed, _nodeBytes);
-        _removals++;
+        _removedNodeCount++;
     }
 
     /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>

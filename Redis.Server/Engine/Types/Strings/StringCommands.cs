@@ -9,15 +9,15 @@ internal static class StringCommands
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("set", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, Set,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags))
-        { Traits = CommandTraits.Quick, KeyFlagsOf = KeyFlagsOfSet },
+        { Traits = CommandTraits.MayRunInline, KeyFlagsOf = KeyFlagsOfSet },
         new("setnx", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, SetNx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Insert)),
         new("setex", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, SetEx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.Quick },
+        { Traits = CommandTraits.MayRunInline },
         new("psetex", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, PSetEx,
             Keys.At(1, KeyFlags.Overwrite | KeyFlags.Update))
-        { Traits = CommandTraits.Quick },
+        { Traits = CommandTraits.MayRunInline },
         new("getex", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, GetEx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update)),
         new("getdel", 2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, GetDel,
@@ -28,10 +28,10 @@ internal static class StringCommands
             Keys.Range(1, -1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("mset", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, MSet,
             Keys.Range(1, -1, KeyFlags.Overwrite | KeyFlags.Update, step: 2))
-        { Traits = CommandTraits.Quick },
+        { Traits = CommandTraits.MayRunInline },
         new("msetnx", -3, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, MSetNx,
             Keys.Range(1, -1, KeyFlags.Overwrite | KeyFlags.Insert, step: 2))
-        { Traits = CommandTraits.Quick },
+        { Traits = CommandTraits.MayRunInline },
         new("strlen", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.String, StrLen,
             Keys.At(1, KeyFlags.ReadOnly)),
     ];

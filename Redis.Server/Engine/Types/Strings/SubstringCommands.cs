@@ -10,7 +10,7 @@ internal static class SubstringCommands
         { Traits = CommandTraits.ModifiesStringInPlace },
         new("getrange", 4, CommandFlags.ReadOnly, AclCategories.String, GetRange,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access))
-        { Traits = CommandTraits.Quick },
+        { Traits = CommandTraits.MayRunInline },
         new("substr", 4, CommandFlags.ReadOnly, AclCategories.String, GetRange,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
         new("setrange", 4, CommandFlags.Write | CommandFlags.DenyOom, AclCategories.String, SetRange,

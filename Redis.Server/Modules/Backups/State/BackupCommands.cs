@@ -59,7 +59,7 @@ internal static class BackupCommands
     /// </summary>
     private static void Restore(CommandContext context, CommandArgs args)
     {
-        Restoring restoring = context.Restoring;
+        RestoreState restoring = context.RestoreState;
         long id = 0;
         if (args.Is(1, "begin"u8) && (args.Count == 2 || (args.Count == 3 && args.Is(2, "replace"u8))))
         {

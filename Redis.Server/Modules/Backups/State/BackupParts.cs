@@ -6,7 +6,7 @@ internal static class BackupParts
     extension(CommandContext context)
     {
         /// <summary>The restore in progress, if any.</summary>
-        public Restoring Restoring => context.Parts.Get(static ownerContext => new Restoring(ownerContext));
+        public RestoreState RestoreState => context.Parts.Get(static ownerContext => new RestoreState(ownerContext));
 
         /// <summary>The time of the last backup, and the lease for the next.</summary>
         public BackupTimes BackupTimes => context.Parts.Get(static ownerContext => new BackupTimes(ownerContext));

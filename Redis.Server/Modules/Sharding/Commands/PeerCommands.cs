@@ -42,7 +42,7 @@ internal static class PeerCommands
     /// </summary>
     public static bool Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply,
         answer => answer.BulkString(
-            new ShardWriter().Items(client.Services.Sharding.State.Items.ExportForMerge()).ToBase64()));
+            new ShardWriter().Items(client.Services.Sharding.State.SharedItems.ExportForMerge()).ToBase64()));
 
     /// <summary>
     /// AWAIT position: a follower asks its leader to wait until all groups have the metadata changes up to a position.

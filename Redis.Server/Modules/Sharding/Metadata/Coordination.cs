@@ -31,7 +31,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     private MetadataPosition _epoch = MetadataPosition.None;
 
-    public MetadataPosition Position => _epoch with { Version = state.Items.Latest };
+    public MetadataPosition Position => _epoch with { Version = state.SharedItems.Latest };
 
     public bool IsOrdered => _epoch.IsOrdered;
 
@@ -60,7 +60,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         {
             case ShardAction.Gossip when IsGossiping:
                 _ = reader.Number();
-                return state.Items.Merge(reader.Items(), isOrdered: false);
+                return state.SharedItems.Merge(reader.Items(), isOrdered: false);
             case ShardAction.Gossip:
                 return IsOrdered ? "ERR a coordinator orders such changes: upgrade the sending group" : Outdated;
             case ShardAction.BeginGossip when !IsOrdered:
@@ -69,7 +69,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             case ShardAction.Sync:
                 return ApplySync(reader.Position(), reader.Position(), reader.Items());
             case ShardAction.Merge when _epoch.Owner == state.Table!.Own.Id:
-                return state.Items.Merge(reader.Items(), isOrdered: true);
+                return state.SharedItems.Merge(reader.Items(), isOrdered: true);
             case ShardAction.CaughtUp:
                 MayBeStale = false;
                 return "";
@@ -80,7 +80,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return "";
             case ShardAction.HandOver when _epoch.Owner == state.Table!.Own.Id && state.Table.Find(group) is not null:
                 _epoch = _epoch with { Coordinator = group };
-                state.Items.Advance();
+                state.SharedItems.Advance();
                 return "";
             default:
                 return Outdated;
@@ -97,14 +97,14 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         MetadataPosition basis = theirs.Position!.Coordinator == theirs.Group && theirs.Position.IsSameEpoch(_epoch)
             ? theirs.Position with { Version = 0 } : theirs.Position;
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
-            .Items(state.Items.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0));
+            .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0));
     }
 
     /// <summary>Called when the first other group has been added to the slot table.</summary>
     public void OnJoined(bool servesSlots)
     {
         IsGossiping = context.Version < GroupVersion.OrderedMetadata;
-        state.Items.RecordAll(servesSlots ? context.Now : 0);
+        state.SharedItems.RecordAll(servesSlots ? context.Now : 0);
     }
 
     /// <summary>Called when an operator makes this group serve slots before it has caught up.</summary>
@@ -123,7 +123,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         if (!IsOrdered || mayBeStale)
         {
             _epoch = MetadataPosition.None;
-            state.Items.Clear();
+            state.SharedItems.Clear();
         }
         else if (_epoch.Coordinator != own.Id)
         {
@@ -159,7 +159,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             return Outdated;
 
         (_epoch, IsGossiping) = (next, false);
-        return state.Items.Sync(items, next.Version, isComplete: !isDelta);
+        return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta);
     }
 
     private void BeginEpoch(string ownId, long after)
@@ -169,6 +169,6 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         _epoch = new MetadataPosition(IsOrdered ? _epoch.Lineage : $"{ownId}:{context.Entry.Index}",
             Math.Max(_epoch.Epoch, after) + 1, ownId, 0, IsOrdered ? ownId : "");
         IsGossiping = false;
-        state.Items.Advance();
+        state.SharedItems.Advance();
     }
 }

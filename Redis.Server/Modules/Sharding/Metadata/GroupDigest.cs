@@ -41,7 +41,7 @@ internal sealed record GroupDigest(string Group)
         foreach (ShardGroup group in table.Groups)
             writer.Text(group.Id).Entry(group.Version);
 
-        Dictionary<string, long> stamps = state.Coordination.IsGossiping ? state.Items.Stamps : [];
+        Dictionary<string, long> stamps = state.Coordination.IsGossiping ? state.SharedItems.Stamps : [];
         writer.Versions(table).Count(stamps.Count);
         foreach ((string key, long stamp) in stamps)
             writer.Text(key).Number(stamp);

@@ -90,7 +90,7 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
             }
         }
 
-        return await proposals.RunAsync(new ShardWriter(ShardAction.Succeed).Text(old.Id).Text(successor))
+        return await proposals.RunAsync(new ShardWriter(ShardAction.AssignSuccessorId).Text(old.Id).Text(successor))
             .ConfigureAwait(false);
     }
 

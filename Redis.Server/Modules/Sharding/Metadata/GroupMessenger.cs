@@ -212,8 +212,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         if (!Digest!.IsGossiping)
             return null; // the other group will start to gossip, or a coordinator will fetch this group's items
 
-        long latest = _state.Items.Latest;
-        List<SharedItem> items = _state.Items.GossipFor(Digest);
+        long latest = _state.SharedItems.Latest;
+        List<SharedItem> items = _state.SharedItems.GossipFor(Digest);
         if (items.Count == 0)
         {
             _gossipedVersion = latest;

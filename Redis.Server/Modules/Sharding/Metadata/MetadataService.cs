@@ -219,7 +219,7 @@ internal sealed class MetadataService : IDisposable
     {
         return _messengers.All(peer => peer.Digest is { } theirs
             ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
-                && !_state.Items.IsBehind(theirs) && !HasLaterTable(theirs, table)
+                && !_state.SharedItems.IsBehind(theirs) && !HasLaterTable(theirs, table)
             : peer.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, peer.Group)));
 
         bool HasForgotten(GroupDigest? digest, string group) =>

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>A user, library or script as it is sent between groups.</summary>
 /// <param name="Kind">Whether the item is a user, a library or a script.</param>
 /// <param name="Name">The name of the user or library, or the SHA-1 of the script.</param>
-/// <param name="Version">The coordinator's version of its last change; in gossip, a <see cref="Stamp"/>.</param>
+/// <param name="Version">The coordinator's version of its last change; in gossip, a <see cref="VersionStamp"/>.</param>
 /// <param name="Value">Its rules or code; null if it was deleted.</param>
 internal readonly record struct SharedItem(SharedItemKind Kind, string Name, long Version, byte[]? Value);
 
@@ -210,7 +210,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private void Record(string key, long time, int repeats)
     {
         long? previous = _changes.TryGetValue(key, out Change known) ? known.Stamp : null;
-        long stamp = Coordination.IsOrdered ? OrderedStamp : Stamp.FromClock(previous, time, state.Table!.Own.Id);
+        long stamp = Coordination.IsOrdered ? OrderedStamp : VersionStamp.FromClock(previous, time, state.Table!.Own.Id);
         Advance();
         _changes[key] = new Change(stamp, Latest, Math.Min(repeats, byte.MaxValue));
     }

@@ -161,7 +161,7 @@ internal sealed class KeyMigration(
     {
         EntryId entryId = default;
         LiveCopy? copy = null;
-        if (await proposals.RunAsync(new ShardWriter(ShardAction.Copy).Keys([key]), Begin).ConfigureAwait(false)
+        if (await proposals.RunAsync(new ShardWriter(ShardAction.BeginCopy).Keys([key]), Begin).ConfigureAwait(false)
             is { } refusal)
         {
             return ImportOutcome.Refused(refusal);

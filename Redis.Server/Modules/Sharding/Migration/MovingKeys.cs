@@ -47,7 +47,7 @@ internal sealed class MovingKeys
     }
 
     /// <summary>Records that the target may have a copy of the key.</summary>
-    public void MarkInDoubt(ReadOnlySpan<byte> key) => _keys.GetOrAdd(key, out _).IsInDoubt = true;
+    public void MarkPossiblyCopied(ReadOnlySpan<byte> key) => _keys.GetOrAdd(key, out _).IsInDoubt = true;
 
     public void Remove(ReadOnlySpan<byte> key)
     {

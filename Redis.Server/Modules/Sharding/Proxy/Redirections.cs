@@ -23,7 +23,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// <inheritdoc cref="IShardRouter.TryRedirect"/>
     public bool TryFollow(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload)
     {
-        if (stream.Client.IsProxied || stream.IsMuted || !SlotRefusal.IsRetryable(refusal)
+        if (stream.Client.IsProxied || stream.DropsReplies || !SlotRefusal.IsRetryable(refusal)
             || stream.Head is not { } head)
         {
             return false;

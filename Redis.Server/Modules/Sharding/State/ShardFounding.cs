@@ -18,17 +18,17 @@ internal static class ShardFounding
             if (known.Own.Id == self.ClusterId)
                 return;
 
-            entry = new ShardWriter(ShardAction.Succeed).Text(known.Own.Id).Text(self.ClusterId);
+            entry = new ShardWriter(ShardAction.AssignSuccessorId).Text(known.Own.Id).Text(self.ClusterId);
         }
         else
         {
             _ = SlotRanges.TryParse(options.SlotConfig, out List<(int First, int Last)> slots);
             ShardTable wanted = ShardTable.ForSingleGroup(self.ClusterId,
                 [.. slots.Select(range => new SlotRange(range.First, range.Last, SlotRole.Stable, 0))]);
-            if (wanted.IsTrivial)
+            if (wanted.IsSingleGroupWithAllSlots)
                 return;
 
-            entry = new ShardWriter(ShardAction.Found).Text(self.ClusterId).Ranges(wanted.Own.Ranges);
+            entry = new ShardWriter(ShardAction.Bootstrap).Text(self.ClusterId).Ranges(wanted.Own.Ranges);
         }
 
         if (await proposals.RunAsync(entry).ConfigureAwait(false) is { } failure)

@@ -48,7 +48,7 @@ internal sealed class ShardState : ISnapshotPart
         _imports = new Imports(context, this);
         Guard = new SlotGuard(context, this);
         Coordination = new Coordination(context, this);
-        context.SharedItemObserver = Items = new SharedItems(context, this);
+        context.SharedItemObserver = SharedItems = new SharedItems(context, this);
         Messages = new PublishedMessages(context);
         context.Channels.ForwardToOtherGroups = OnPublished;
     }
@@ -89,7 +89,7 @@ internal sealed class ShardState : ISnapshotPart
     public Coordination Coordination { get; }
 
     /// <summary>The ACL users, function libraries and scripts, which all groups share.</summary>
-    public SharedItems Items { get; }
+    public SharedItems SharedItems { get; }
 
     public PublishedMessages Messages { get; }
 
@@ -102,10 +102,10 @@ internal sealed class ShardState : ISnapshotPart
     private bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
 
     /// <summary>Whether the group version is high enough for the table to store a version per slot.</summary>
-    private bool HasSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
+    private bool SupportsSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
     /// <summary>Whether the group version is high enough for the full <see cref="Fence"/> rules.</summary>
-    private bool HasFences => _context.Version >= GroupVersion.OrderedMetadata;
+    private bool SupportsFences => _context.Version >= GroupVersion.OrderedMetadata;
 
     /// <summary>Applies an entry written by <see cref="ShardWriter"/>.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
@@ -114,16 +114,16 @@ internal sealed class ShardState : ISnapshotPart
         ShardAction action = (ShardAction)reader.Byte();
         Refusal = action switch
         {
-            ShardAction.Found => SetTable(ShardTable.ForSingleGroup(reader.Text(), reader.Ranges())),
+            ShardAction.Bootstrap => SetTable(ShardTable.ForSingleGroup(reader.Text(), reader.Ranges())),
             ShardAction.Add => Add(reader.Text(), reader.Group()),
             ShardAction.Nodes => SetNodes(reader.Text(), reader.Nodes(), reader.Entry()),
             ShardAction.Replace => Replace(ref reader, isForced: true),
             ShardAction.ReplaceIf => reader.Number() == Revision ? Replace(ref reader, isForced: false) : OutdatedError,
             ShardAction.Table when _table is { } known => MergeTable(known, reader.Table()),
-            ShardAction.Succeed when _table is { } known => Succeed(known, reader.Text(), reader.Text()),
+            ShardAction.AssignSuccessorId when _table is { } known => AssignSuccessorId(known, reader.Text(), reader.Text()),
             ShardAction.Resume => Resume(isForced: reader.Flag()),
             ShardAction.Lock => MarkKeys(reader.Keys(), key => Moving.Lock(key, _context.Entry.Id)),
-            ShardAction.Copy => MarkKeys(reader.Keys(), key => Moving.MarkInDoubt(key)),
+            ShardAction.BeginCopy => MarkKeys(reader.Keys(), key => Moving.MarkPossiblyCopied(key)),
             ShardAction.Moved => RemoveMoved(reader.Entry(), reader.Keys()),
             ShardAction.Release => Release(reader.Entry(), isInDoubt: reader.Flag()),
             ShardAction.Import => _imports.Apply(ref reader),
@@ -160,7 +160,7 @@ internal sealed class ShardState : ISnapshotPart
             new ShardWriter().Number(Revision).Text(_table?.Own.Id ?? "").Groups([.. _table?.Groups ?? []]);
         Moving.Write(writer);
         _imports.Write(writer);
-        if (_table is { } table && HasSlotVersions)
+        if (_table is { } table && SupportsSlotVersions)
             writer.Table(table).Byte((byte)Fence);
 
         extras.Add(Field, writer.ToArray());
@@ -236,16 +236,16 @@ internal sealed class ShardState : ISnapshotPart
             return error;
         }
 
-        if (!HasSlotVersions)
+        if (!SupportsSlotVersions)
             return SetTable(given);
 
         ShardTable known = _table ?? WithAllSlots(given.Own.Id);
         long latest = Math.Max(known.HighestSlotVersion, reader.IsAtEnd ? 0 : reader.Number());
         long version = Coordination.IsGossiping
-            ? Stamp.FromClock(latest, _context.Now, known.Own.Id) : Stamp.Next(latest, known.Own.Id);
+            ? VersionStamp.FromClock(latest, _context.Now, known.Own.Id) : VersionStamp.Next(latest, known.Own.Id);
         ShardTable next = isForced ? TableMerge.Force(known, given, version)
             : TableMerge.Request(known, given, version);
-        if (HasFences && !isForced
+        if (SupportsFences && !isForced
             && (IsRestored || (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))))
         {
             return IsRestored ? RestoredError : JoiningError;
@@ -253,11 +253,11 @@ internal sealed class ShardState : ISnapshotPart
 
         error = SetTable(next);
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
-        if (HasFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
+        if (SupportsFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
             Coordination.OnForcedToServe();
 
         bool importsFirstSlots = known.Own.Ranges.Count == 0 && next.Own is { Ranges.Count: > 0, ServesSlots: false };
-        if (!HasFences || (isForced && error.Length == 0))
+        if (!SupportsFences || (isForced && error.Length == 0))
             Fence = Fence.None;
         else if (error.Length == 0 && HasOthers && importsFirstSlots)
             Fence = Fence.Joining;
@@ -267,15 +267,15 @@ internal sealed class ShardState : ISnapshotPart
 
     private string MergeTable(ShardTable known, ShardTable received)
     {
-        Fence = HasFences ? Fence : Fence.None;
-        ShardTable next = TableMerge.Merge(known, received, resetsNodes: HasFences);
+        Fence = SupportsFences ? Fence : Fence.None;
+        ShardTable next = TableMerge.Merge(known, received, resetsNodes: SupportsFences);
         return next == known ? "" : SetTable(next, isRemote: true);
     }
 
     /// <summary>
     /// Records that the group with the given id was restored from a snapshot and now has the id of its successor.
     /// </summary>
-    private string Succeed(ShardTable known, string id, string successor)
+    private string AssignSuccessorId(ShardTable known, string id, string successor)
     {
         if (id == known.Own.Id && HasOthers)
         {
@@ -283,11 +283,11 @@ internal sealed class ShardState : ISnapshotPart
             // snapshot, the outdated keys would otherwise be served.
             Fence = Fence.Restored;
             RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
-            if (HasFences)
+            if (SupportsFences)
                 Moving.Clear(); // a migration cannot be reverted while keys are marked as possibly copied to the target
         }
 
-        return SetTable(TableMerge.Succeed(known, id, successor, resetsNodes: HasFences), isRemote: true);
+        return SetTable(TableMerge.AssignSuccessorId(known, id, successor, resetsNodes: SupportsFences), isRemote: true);
     }
 
     private string Resume(bool isForced)
@@ -308,7 +308,7 @@ internal sealed class ShardState : ISnapshotPart
             // The node list's version only reuses the type EntryId: its Term is not a Raft term but a counter, or a
             // clock time while some group runs release 0.2.0.
             long next = Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1);
-            version = HasSlotVersions ? new EntryId(next, _context.Entry.Index) : _context.Entry.Id;
+            version = SupportsSlotVersions ? new EntryId(next, _context.Entry.Index) : _context.Entry.Id;
         }
 
         _table = _table?.WithNodes(id, nodes, version);
@@ -320,10 +320,10 @@ internal sealed class ShardState : ISnapshotPart
     private string SetTable(ShardTable next, bool isRemote = false)
     {
         ShardTable? before = _table;
-        if (!next.IsTrivial && _context.IsReplica)
+        if (!next.IsSingleGroupWithAllSlots && _context.IsReplica)
             return "ERR the cluster follows a Redis, which has all slots: end that with REPLICAOF NO ONE";
 
-        if (!next.IsTrivial && HasOtherDatabases())
+        if (!next.IsSingleGroupWithAllSlots && HasOtherDatabases())
             return "ERR several groups can use only database 0, but another database has keys";
 
         if (!isRemote && Moving.Keys.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
@@ -331,9 +331,9 @@ internal sealed class ShardState : ISnapshotPart
 
         // A restored group keeps the revision of its snapshot, but its log indexes start again.
         if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
-            Revision = Math.Max(_context.Entry.Index, HasSlotVersions ? Revision + 1 : 0);
+            Revision = Math.Max(_context.Entry.Index, SupportsSlotVersions ? Revision + 1 : 0);
 
-        Install(next.IsTrivial ? null : next);
+        Install(next.IsSingleGroupWithAllSlots ? null : next);
         Moving.RetainMigrating(next);
         _imports.RetainImporting(next);
         if (HasOthers && before is not { Groups.Count: > 1 })

@@ -52,7 +52,7 @@ internal sealed class ShardTable : ITopology
     public long HighestSlotVersion => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);
 
     /// <summary>Whether this group is alone and has all slots, so that no table is needed.</summary>
-    public bool IsTrivial => _own == 1 && _groups.Count == 1
+    public bool IsSingleGroupWithAllSlots => _own == 1 && _groups.Count == 1
         && Own.Ranges is [{ First: 0, Last: KeySlot.Count - 1, Role: SlotRole.Stable }];
 
     /// <summary>A table with a single group.</summary>
@@ -156,7 +156,7 @@ internal sealed class ShardTable : ITopology
         ?? Owner(slot, SlotRole.Migrating)?.RangeOf(slot, SlotRole.Migrating))?.Session ?? 0;
 
     /// <summary>
-    /// The <see cref="Stamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's table
+    /// The <see cref="VersionStamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's table
     /// and 0 in other tables, so that the owner's table wins.
     /// </summary>
     public long VersionOf(int slot) => _owners.Versions[slot] is not 0 and long version ? version

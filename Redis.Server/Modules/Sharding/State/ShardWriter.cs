@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Sharding;
 internal enum ShardAction : byte
 {
     /// <summary>Gives a new cluster its slots.</summary>
-    Found = 1,
+    Bootstrap = 1,
 
     /// <summary>Adds a group to the table.</summary>
     Add = 2,
@@ -33,7 +33,7 @@ internal enum ShardAction : byte
     Import = 8,
 
     /// <summary>Records that unlocked keys are being copied to the target.</summary>
-    Copy = 9,
+    BeginCopy = 9,
 
     /// <summary><see cref="Replace"/>, if the revision is unchanged.</summary>
     ReplaceIf = 10,
@@ -48,7 +48,7 @@ internal enum ShardAction : byte
     Table = 13,
 
     /// <summary>Gives a restored group its new id.</summary>
-    Succeed = 14,
+    AssignSuccessorId = 14,
 
     /// <summary>
     /// Clears the <see cref="Fence"/>, so that the group serves requests again. This and all following kinds need group

@@ -22,7 +22,7 @@ internal sealed class SlotOwners
         other._versions.CopyTo(_versions, 0);
     }
 
-    /// <summary>The <see cref="Stamp"/> of each slot's last change; 0 if it has none.</summary>
+    /// <summary>The <see cref="VersionStamp"/> of each slot's last change; 0 if it has none.</summary>
     public Span<long> Versions => _versions;
 
     public int GroupOf(int slot, SlotRole role) => OwnersInRole(role)[slot];

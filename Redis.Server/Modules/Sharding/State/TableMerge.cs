@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 /// <remarks>
 /// A slot's changes are ordered by the logs of its owners: the source begins a migration, and the target ends it. Each
-/// of these changes gives the slot a version above the previous one (<see cref="Stamp"/>). Only operators' commands can
+/// of these changes gives the slot a version above the previous one (<see cref="VersionStamp"/>). Only operators' commands can
 /// conflict.
 /// </remarks>
 internal static class TableMerge
@@ -41,11 +41,11 @@ internal static class TableMerge
         foreach ((string id, string successor) in received.Successors)
         {
             if (!known.Successors.ContainsKey(id) && !known.Successors.ContainsKey(successor))
-                known = Succeed(known, id, successor, resetsNodes);
+                known = AssignSuccessorId(known, id, successor, resetsNodes);
         }
 
         foreach ((string id, string successor) in known.Successors)
-            received = Succeed(received, id, successor, resetsNodes);
+            received = AssignSuccessorId(received, id, successor, resetsNodes);
 
         return !IsAhead(received, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
             : Combine(known, received, slot =>
@@ -74,7 +74,7 @@ internal static class TableMerge
     /// <param name="resetsNodes">
     /// Whether to reset the version of the group's node list, because the group's log starts again.
     /// </param>
-    public static ShardTable Succeed(ShardTable table, string id, string successor, bool resetsNodes)
+    public static ShardTable AssignSuccessorId(ShardTable table, string id, string successor, bool resetsNodes)
     {
         Dictionary<string, string> successors = table.Successors.Where(pair => pair.Key != successor)
             .ToDictionary(pair => pair.Key, pair => pair.Value == id ? successor : pair.Value);

@@ -11,6 +11,6 @@ namespace Redis.Server.Engine;
 /// The byte offset of the entry's last listpack element. It is relative to the end of the node's header (the master
 /// entry), because the header changes size when its counts do.
 /// </param>
-/// <param name="Removals">The stream's count of removed nodes when the mark was made.</param>
-internal readonly record struct StreamMark(
-    StreamId Id, StreamId Node, IdPosition NodePosition, int Offset, long Removals);
+/// <param name="RemovedNodeCount">The stream's count of removed nodes when the mark was made.</param>
+internal readonly record struct StreamBookmark(
+    StreamId Id, StreamId Node, IdPosition NodePosition, int Offset, long RemovedNodeCount);

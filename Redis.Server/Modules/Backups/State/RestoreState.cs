@@ -17,7 +17,7 @@ internal sealed record RestoreProgress(long Received, long ActiveAt)
 /// The replicated state of a restore. The backup's RDB file arrives in log entries, and replaces the data only when it
 /// is complete. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
-internal sealed class Restoring(CommandContext context)
+internal sealed class RestoreState(CommandContext context)
 {
     private const string NotInProgress = "ERR this restore is not under way: it was given up, or another one has begun";
 

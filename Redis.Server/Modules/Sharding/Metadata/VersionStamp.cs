@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Creates version numbers without coordination between groups. Each version exceeds the previous one, and its low bits
 /// are a hash of the group's id, which breaks ties between concurrent changes.
 /// </summary>
-internal static class Stamp
+internal static class VersionStamp
 {
     private const int ClockTieBreakers = 1024;
     private const long TieBreakers = 1L << 30;
