@@ -82,7 +82,7 @@ internal sealed class DeploymentTests() : FreshCluster(0)
         [
             "Node: Leader in term ", $"Node: the members are 1 at {nodes[0].Address}, 2 at {nodes[1].Address}", $"Connection: connecting to node 2 at {nodes[1].Address}",
             $"Connection: node 2 at {nodes[1].Address} has connected", "RaftLog: ends with ",
-            "RaftLog: is on disk up to ", "RaftLog: begins behind ",
+            "RaftLog: is on disk up to ", "RaftLog: begins after ",
         ];
         foreach (string line in traced)
             await nodes[0].PrintedAsync(line);
