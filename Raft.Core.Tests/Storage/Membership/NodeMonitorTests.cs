@@ -96,6 +96,8 @@ public sealed class NodeMonitorTests
         Assert.That(await cluster[0].Member.Replica.Snapshots.TakeAsync(keepsTail: true), Is.Null);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
 
+        // A new cluster saves its metadata once more, which would overwrite the damage before it is found.
+        await log.SeenAsync("All members speak protocol");
         foreach (string name in (string[])["raft.meta", "raft.snapshot", "raft.log.0000000001"])
         {
             string path = Path.Combine(cluster.DirectoryOf(0), name);
