@@ -28,8 +28,13 @@ internal static class GrowthBenchmark
                 File.WriteAllText(file + ".svg", GrowthChart.Draw(curve, points));
                 File.WriteAllText(file + ".json",
                     JsonSerializer.Serialize(
-                        new { curve = curve.Name, rounds = plan.Rounds,
-                            circumstances = BenchmarkEnvironment.Now(), points },
+                        new
+                        {
+                            curve = curve.Name,
+                            rounds = plan.Rounds,
+                            circumstances = BenchmarkEnvironment.Now(),
+                            points
+                        },
                         Indented) + "\n");
                 Console.WriteLine($"Written to {file}.svg and .json");
             }

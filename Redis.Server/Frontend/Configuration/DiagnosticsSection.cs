@@ -11,7 +11,7 @@ internal sealed class DiagnosticsSection(OptionTable table)
         .Add(new IntegerOption(
             "slowlog-log-slower-than", 10000, -1, long.MaxValue, "µs", None,
         "Run time above which a command is kept in the slow log; -1: none, 0: all.")
-    { ValkeyName = "commandlog-execution-slower-than" });
+        { ValkeyName = "commandlog-execution-slower-than" });
 
     /// <summary>The slow log's threshold; a negative value disables the slow log.</summary>
     public long SlowLogSlowerThanMicroseconds => _slowLogSlowerThan.Value;

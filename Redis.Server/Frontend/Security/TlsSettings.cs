@@ -167,7 +167,7 @@ internal sealed class TlsSettings
             if (options.Tls.CaCertDir.Length > 0)
             {
                 files.AddRange(Directory.EnumerateFiles(options.ResolvePath(options.Tls.CaCertDir))
-                    .Where(IsCertificateFile) .Order(StringComparer.Ordinal));
+                    .Where(IsCertificateFile).Order(StringComparer.Ordinal));
             }
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)

@@ -44,7 +44,7 @@ internal sealed class StreamConsumer : INamed
     {
         memory.Bytes += MemoryBytes;
         return new StreamConsumer(_name, Number, Pending.Share(memory))
-            { SeenTime = SeenTime, ActiveTime = ActiveTime };
+        { SeenTime = SeenTime, ActiveTime = ActiveTime };
     }
 
     /// <summary>The empty value type of a table that is used as a set.</summary>
