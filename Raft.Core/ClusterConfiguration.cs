@@ -8,8 +8,9 @@ namespace Raft.Core;
 /// <param name="IsVoter">Whether the member votes and counts towards the commit quorum.</param>
 /// <param name="Address">The member's address; only the transport interprets it.</param>
 /// <param name="StoreId">
-/// The <see cref="RaftRestart.StoreId"/> that the member had when it was promoted to voter; 0 until then. A voter whose
-/// disk was wiped has a different one, and neither votes nor counts until it is removed and added under a new id.
+/// The id of the member's disk (<see cref="RaftRestart.StoreId"/>) when it was promoted to voter; 0 until then. A voter
+/// whose disk was wiped has a different store id, and neither votes nor counts until it is removed and added under a
+/// new id.
 /// </param>
 public sealed record Member(int Id, bool IsVoter, string Address, long StoreId = 0)
 {
@@ -18,7 +19,10 @@ public sealed record Member(int Id, bool IsVoter, string Address, long StoreId =
     /// </summary>
     public MemberRole Role { get; init; } = MemberRole.Voter;
 
-    /// <summary>Which of the two quorums of a joint configuration the member counts in; otherwise Always.</summary>
+    /// <summary>
+    /// Which of the two quorums of a joint configuration the member counts in. Outside a joint configuration it is
+    /// <see cref="MemberVote.Always"/>.
+    /// </summary>
     public MemberVote Vote { get; init; }
 
     /// <summary>Whether the member is a voter that stores the data, and so can become leader.</summary>
@@ -75,7 +79,7 @@ public sealed class ClusterConfiguration
     /// <summary>Id, voter flag, store id and address length.</summary>
     private const int MinimumMemberSize = 4 + 1 + 8 + 4;
 
-    /// <summary>Id, and role and vote in one byte.</summary>
+    /// <summary>Id, then one byte with the role in its low four bits and the vote in its high four.</summary>
     private const int RoleSize = 4 + 1;
 
     private readonly Member[] _members;
@@ -126,6 +130,8 @@ public sealed class ClusterConfiguration
     /// <summary>Encodes the configuration as the payload of a configuration entry.</summary>
     public byte[] Encode()
     {
+        // Layout: format version (1 byte), used ids, members, roles. Each list starts with a 4-byte count. A member is
+        // its id (4 bytes), voter flag (1), store id (8), address length (4) and address.
         int length = 1 + 4 + 4 + (4 * _usedIds.Length) +
             _members.Sum(m => MinimumMemberSize + Encoding.UTF8.GetByteCount(m.Address));
         Member[] withRoles = [.. _members.Where(m => m.Role != MemberRole.Voter || m.Vote != MemberVote.Always)];

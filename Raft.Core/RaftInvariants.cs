@@ -1,12 +1,14 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Checks the invariants of a single server after an input, including those that relate to its earlier states. The
-/// simulator checks the invariants that span servers.
+/// Checks the invariants of a single server after each input (a message, tick or other call). Some checks compare with
+/// the values at the previous check. The simulator checks the invariants that span servers.
 /// </summary>
 internal sealed class RaftInvariants(RaftServer server)
 {
     private readonly RaftState _state = server.State;
+
+    // The values at the previous check. A peer's store id identifies its disk, and changes when that is wiped.
     private readonly Dictionary<int, (long StoreId, long Match)> _matches = [];
     private (long Term, int VotedFor) _vote = (server.Term, server.VotedFor);
     private (long Committed, long Delivered, long Applied) _progress;

@@ -1,8 +1,9 @@
 namespace Raft.Core;
 
 /// <summary>
-/// One server of a Raft cluster, as a deterministic state machine: the host calls it with inputs, and it responds
-/// through <see cref="IRaftCallbacks"/>. It uses no clock, thread, file or socket.
+/// One server of a Raft cluster, as a deterministic state machine: the host (the application that embeds it) calls it
+/// with inputs such as messages, ticks and proposals, and it responds through <see cref="IRaftCallbacks"/>. It uses no
+/// clock, thread, file or socket.
 /// </summary>
 /// <remarks>
 /// Not thread-safe: the host passes one input at a time. An exception from an input means that an invariant was
@@ -35,7 +36,9 @@ public sealed class RaftServer
     /// <param name="log">The log. All entries in it must be durable.</param>
     /// <param name="callbacks">The host's transport, storage and state machine.</param>
     /// <param name="random">Source of the election timeouts; each server needs its own seed.</param>
-    /// <param name="restart">The store id, term, vote and snapshot.</param>
+    /// <param name="restart">
+    /// The persisted term, vote and snapshot, and the store id, which identifies this server's disk.
+    /// </param>
     /// <exception cref="ArgumentOutOfRangeException">An id or an option is out of its range.</exception>
     /// <exception cref="RaftInvariantException">The log, snapshot and term are inconsistent.</exception>
     public RaftServer(
@@ -85,8 +88,9 @@ public sealed class RaftServer
     public LogCursors Cursors => _state.Cursors;
 
     /// <summary>
-    /// The last index that is worth syncing now. On a leader, later entries have not been sent yet and can share the
-    /// next sync. This is only an optimization: a host may sync everything that is appended.
+    /// The index up to which the host should fsync the log now. On a leader, later entries have not been sent to any
+    /// voter yet, so they can wait for the next fsync. This is only an optimization: a host may sync everything that is
+    /// appended.
     /// </summary>
     public long SyncTarget => _state.Leadership is { IsSoleVoter: false } leadership
         ? leadership.SentToVoter(_state.Log.Last.Index) : _state.Log.Last.Index;
@@ -99,8 +103,9 @@ public sealed class RaftServer
 
     /// <summary>
     /// The index up to which entries are unlikely to be sent again, so that the host need not cache them. On a leader
-    /// it is the highest index that is durable on all members, and elsewhere the commit index. A member that has not
-    /// replied since <see cref="PeerDisconnected"/> is left out: it may be down for long, and can catch up from disk.
+    /// it is the highest index that is durable on all members, and elsewhere the commit index. Disconnected members
+    /// (<see cref="PeerDisconnected"/>) are ignored until they reply again: they may be down for long, and can catch up
+    /// from disk.
     /// </summary>
     public long HeldByAll => _state.Leadership?.MinMatch(_state.Synced) ?? _state.Committed;
 
@@ -159,6 +164,9 @@ public sealed class RaftServer
     {
         get
         {
+            // A follower keeps the usual tick while it awaits a read index, has a leader message that the next tick
+            // must record, or has a leader that is not idle (QuietFor is zero). Otherwise only its election timeout
+            // matters.
             TimeSpan usual = Options.HeartbeatInterval / 4;
             TimeSpan due = _state.Role == RaftRole.Leader
                 ? (_transfer.IsInProgress ? usual : _replication.UntilDue(usual))
@@ -344,10 +352,13 @@ public sealed class RaftServer
 
     /// <summary>
     /// Registers reads (thesis, section 6.4). They are answered by <see cref="IRaftCallbacks.ReadReady"/> or
-    /// <see cref="IRaftCallbacks.ReadsFailed"/>; the round that confirms them starts with <see cref="Replicate"/>.
+    /// <see cref="IRaftCallbacks.ReadsFailed"/>; the heartbeat round that confirms them starts with
+    /// <see cref="Replicate"/>.
     /// </summary>
     /// <param name="readId">The newest read's number, 1 or more; greater than in the calls before.</param>
-    /// <returns>False when no leader is known, or this server is a witness: nothing was registered.</returns>
+    /// <returns>
+    /// False when no leader is known, or this server is a witness (a voter without data): nothing was registered.
+    /// </returns>
     public bool RequestRead(long readId)
     {
         Enter();
@@ -421,9 +432,9 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Reports that the connection to a node closed, which suggests that it has failed. If it was the leader, this
-    /// server starts a pre-vote without waiting for the election timeout and grants pre-votes to others, unless lease
-    /// reads are enabled.
+    /// Reports that the connection to a node closed, which suggests that it has failed. If that node was the leader,
+    /// this server starts a pre-vote without waiting for the election timeout, and grants pre-votes to others. With
+    /// lease reads it does neither.
     /// </summary>
     public void PeerDisconnected(int nodeId)
     {
@@ -495,7 +506,7 @@ public sealed class RaftServer
     public void RecoverAlone()
     {
         EnterWith(() => _membership.RecoverAlone());
-        _state.NeedsSnapshot = false; // no other state is left
+        _state.NeedsSnapshot = false; // no member is left that could send a snapshot
         _election.Campaign(isTransfer: false, "forced recovery as the only member");
         FinishInput();
     }
@@ -645,8 +656,9 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Starts an election at once, even if there is a healthy leader. With lease reads it starts a pre-vote instead,
-    /// and only if no leader is in contact, because the lease depends on that. Does nothing on a leader or a non-voter.
+    /// Starts an election at once, even if there is a healthy leader. With lease reads, that would break the leader's
+    /// lease. The server then starts a pre-vote instead, and only if it has not heard from a leader recently. Does
+    /// nothing on a leader or a non-voter.
     /// </summary>
     public void Campaign()
     {
@@ -744,7 +756,7 @@ public sealed class RaftServer
 
     /// <summary>
     /// Begins an input. The busy flag rejects reentrant calls, and it stays set after an exception because the state
-    /// may then be inconsistent.
+    /// may then be inconsistent. A message's <paramref name="sender"/> no longer counts as disconnected.
     /// </summary>
     private void Enter(int sender = 0)
     {

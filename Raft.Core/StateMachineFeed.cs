@@ -1,9 +1,9 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Passes committed entries to the state machine, in order and once each, at most
-/// <see cref="RaftOptions.MaxUnappliedBytes"/> ahead of it. Reads are released in the same stream, which determines the
-/// state that they see.
+/// Passes committed entries to the state machine, in order and once each. Delivery pauses while
+/// <see cref="RaftOptions.MaxUnappliedBytes"/> of delivered entries are not yet applied. Confirmed reads are released
+/// to the host between the entries, so a read sees exactly the entries delivered before it.
 /// </summary>
 internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads, FollowerReads followerReads)
 {
@@ -13,6 +13,7 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     /// <summary>Bytes counted for each entry in addition to its payload.</summary>
     private const long EntryOverhead = 64;
 
+    // The delivered batches that are not yet applied, each with its last index and its size.
     private readonly RingBuffer<(long Last, long Bytes)> _batches = new();
     private long _unappliedBytes;
 

@@ -45,7 +45,7 @@ public sealed class PosixDisk : IDisk
     public void SyncDirectory(string path)
     {
         if (OperatingSystem.IsWindows())
-            return; // NTFS journals its directories; there is no call for it.
+            return; // NTFS journals its directories; Windows has no call to sync one.
 
         nint descriptor = LibC.OpenToRead(path);
         if (descriptor < 0)

@@ -4,8 +4,12 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// On the leader: appends the proposals that followers forward, and sends those followers the commit index at once,
-/// because their clients are waiting. Used under the consensus lock.
+/// because their clients are waiting. Used under the lock that guards the Raft server.
 /// </summary>
+/// <remarks>
+/// A proposal is identified by its session (one run of the sending process) and a sequence number. Followers resend
+/// proposals after a lost connection, so duplicates are skipped, and an earlier refusal is sent again.
+/// </remarks>
 internal sealed class ForwardedProposalHandler<TWaiter>(
     PayloadPacker packer, IPeerLinks links, ProposalHeader payloadHeader, IProposalAdmission<TWaiter> admission)
 {
@@ -20,13 +24,14 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
     /// <param name="log">Its log.</param>
     /// <param name="from">The sender.</param>
     /// <param name="reader">Positioned at the frame's <see cref="ForwardingFrameInfo"/>.</param>
-    /// <param name="mayKeep">Whether the frame's bytes stay valid after the call.</param>
+    /// <param name="mayKeep">Whether the frame's bytes stay valid after the call. If not, payloads are copied.</param>
     public bool Receive(RaftServer server, RaftLog log, int from, ref ByteReader reader, bool mayKeep)
     {
         (ForwardingFrameInfo frame, int count) = ForwardingCodec.ReadFrameInfo(ref reader);
         // A deposed leader drops the frame; the sender retries with the next leader.
         if (server.Role != RaftRole.Leader || frame.Term != server.Term
-            || _deduplicator.Begin(frame.Term, frame.Session, frame.OldestUnresolved, frame.StartsAtOldest) is not { } session)
+            || _deduplicator.Begin(frame.Term, frame.Session, frame.OldestUnresolved, frame.StartsAtOldest)
+                is not { } session)
         {
             return false;
         }
@@ -38,6 +43,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             long number = payloadHeader.SequenceOf(entry.Payload.Span);
             if (!session.IsNew(number, out byte earlierRefusal))
             {
+                // A duplicate. 0 means that the original was appended.
                 if (earlierRefusal != 0)
                     Refuse(from, frame.Session, number, (ProposalRefusal)earlierRefusal);
 
@@ -56,6 +62,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             Refuse(from, frame.Session, number, reason);
             if (reason == ProposalRefusal.Deferred)
             {
+                // The sender will retry this proposal. To keep the order, drop its later proposals until then.
                 session.AcceptsProposals = false;
                 break;
             }
@@ -103,7 +110,8 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
         RaftServer server, RaftLog log, in ForwardedEntry entry, bool mayKeep, out EntryId id)
     {
         id = default;
-        ProposalRefusal reason = admission.Admit(server, log, entry.Condition, payloadHeader.Unwrap(entry.Payload.Span));
+        ProposalRefusal reason = admission.Admit(
+            server, log, entry.Condition, payloadHeader.Unwrap(entry.Payload.Span));
         if (reason != ProposalRefusal.None)
             return reason;
 

@@ -2,7 +2,10 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>What a <see cref="RaftDriver{TWaiter}"/> needs from the replica that it is a part of.</summary>
+/// <summary>
+/// The callbacks from a <see cref="RaftDriver{TWaiter}"/>, which connects the Raft server to its log and peers, to the
+/// replica that owns the driver. The consensus lock is the lock that guards the Raft server.
+/// </summary>
 internal interface IDriverOwner
 {
     /// <summary>The last entry that the state machine has applied.</summary>
@@ -18,11 +21,13 @@ internal interface IDriverOwner
     {
     }
 
-    /// <summary>Called outside the lock, after the messages that an input to Raft produced have been sent.</summary>
+    /// <summary>Called outside the lock, after the Raft server's outgoing messages have been sent.</summary>
     void OnFlushed();
 }
 
-/// <summary>Implemented by a host whose members exchange frames of their own.</summary>
+/// <summary>
+/// Implemented by a host application that sends its own kinds of messages (frames) over Raft's peer connections.
+/// </summary>
 internal interface IFrameHandler
 {
     /// <summary>Handles a frame under the consensus lock. False if the frame is not one of the host's.</summary>

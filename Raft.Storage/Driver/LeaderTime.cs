@@ -2,14 +2,18 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// A follower's estimate of the leader's wall clock: the time in the latest read-index reply, plus the monotonic time
-/// elapsed since that reply. The estimate is never ahead of the leader's clock, and never earlier than the leader's
-/// time when it confirmed the follower's read. So a later read never sees an earlier time on another node, even if the
-/// follower's own wall clock is wrong. Thread-safe.
+/// elapsed since that reply. Thread-safe.
 /// </summary>
+/// <remarks>
+/// Reads use the estimate instead of the follower's own wall clock, which may be wrong. The estimate lies between the
+/// leader's time when it confirmed the read and the leader's current time. So time never appears to go backwards from
+/// one read to the next, even if they run on different nodes.
+/// </remarks>
 internal sealed class LeaderTime(TimeProvider time)
 {
     private const long Unknown = long.MinValue;
 
+    // The leader's wall clock minus this node's monotonic clock, in ticks.
     private long _offset = Unknown;
 
     /// <summary>Milliseconds since the Unix epoch; null if no leader has sent its time.</summary>
@@ -18,7 +22,9 @@ internal sealed class LeaderTime(TimeProvider time)
 
     private long ElapsedTicks => time.Elapsed().Ticks;
 
-    /// <summary>Records the time in a reply from the leader; 0 means that its release does not send the time.</summary>
+    /// <summary>
+    /// Records the time in a reply from the leader; 0 means that the leader runs an older release, which sends no time.
+    /// </summary>
     public void OnReceived(long leaderTime) => Volatile.Write(
         ref _offset, leaderTime == 0 ? Unknown : (leaderTime * TimeSpan.TicksPerMillisecond) - ElapsedTicks);
 }

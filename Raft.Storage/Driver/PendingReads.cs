@@ -4,7 +4,7 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// The reads that wait for a read index (Raft thesis, 6.4), on a leader or a follower. If the leader is lost, the index
-/// is requested again from the next one. Used under the consensus lock.
+/// is requested again from the next one. Used under the lock that guards the Raft server.
 /// </summary>
 internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProvider time)
 {
@@ -12,7 +12,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     private readonly StallTimer _stall = new(time);
     private long _readId;
 
-    // No leader has the request for the waiting reads, so it has to be repeated when one is known.
+    // Set while no current leader has been asked for the read index. The request is repeated once a leader is known.
     private bool _needsRetry;
 
     public bool IsEmpty => _waiting.Count == 0;
@@ -20,7 +20,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     /// <summary>Requests a read index from the current or next leader.</summary>
     public void Request(RaftServer server, in TWaiter reader)
     {
-        _waiting.Enqueue((++_readId, reader)); // first, because a sole voter confirms it at once
+        _waiting.Enqueue((++_readId, reader)); // before RequestRead, which a sole voter confirms at once
         _needsRetry |= server.Leader == 0;
         server.RequestRead(_readId);
     }
@@ -57,7 +57,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
         }
     }
 
-    /// <summary>Called after each input: repeats the request once a new leader is known.</summary>
+    /// <summary>Called after each call into the Raft server: repeats the request once a new leader is known.</summary>
     public void RetryWithNewLeader(RaftServer server)
     {
         if (_needsRetry && server.Leader != 0)
@@ -68,14 +68,20 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
         }
     }
 
-    /// <summary>Fails the reads if no leader was reachable for too long.</summary>
+    /// <summary>
+    /// Fails the reads that wait for a leader once <paramref name="expectsLeader"/> is false, which means that no
+    /// leader has been reachable for too long.
+    /// </summary>
     public void OnTick(bool expectsLeader)
     {
         if (_needsRetry && !expectsLeader)
             FailAll();
     }
 
-    /// <summary>Fails the reads whose deadline has passed; true if there were any.</summary>
+    /// <summary>
+    /// Fails the reads whose deadline has passed; true if there were any. Time does not count towards the timeout while
+    /// <paramref name="isPaused"/> is true.
+    /// </summary>
     public bool Expire(TimeSpan timeout, bool isPaused)
     {
         long completed = IsEmpty ? _readId : _waiting.Peek().ReadId - 1;

@@ -3,14 +3,16 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Sends this member's proposals to the leader, and resolves them when this member applies their entries. Used under
-/// the consensus lock.
+/// Sends this member's proposals to the leader, and resolves them when this member applies their entries. To resolve a
+/// proposal is to match it with its outcome. Used under the lock that guards the Raft server.
 /// </summary>
 /// <remarks>
-/// Each proposal carries a proposal id, which its entry keeps. Frames can be lost with a connection, so unresolved
-/// proposals are resent from the oldest on, and the leader drops duplicates (<see cref="ProposalDeduplicator"/>).
-/// <see cref="OutstandingProposals{T}"/> decides when they may go to a new leader. So a change of leader is only a
-/// pause, and each proposal is applied at most once and in order.
+/// Each proposal carries an id (session and sequence number), which also appears in its log entry. Proposals travel in
+/// batches called frames. Frames can be lost with a connection, so unresolved proposals are resent from the oldest on,
+/// and the leader drops duplicates (<see cref="ProposalDeduplicator"/>). They go to a new leader only after an entry of
+/// a later term is applied, which proves that the old leader's copies will never commit
+/// (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause, and each proposal is applied at most
+/// once and in order.
 /// <para>
 /// A deposed leader resolves the entries that it had appended in the same way. A leader also queues new proposals here
 /// if it cannot append them at once, or if proposals that it forwarded as a follower are still unresolved.
@@ -23,8 +25,10 @@ internal sealed class ProposalForwarder<TWaiter>(
     // The target size of a frame. A single proposal may be larger.
     private const int FrameBytes = 256 * 1024;
 
-    // Milliseconds before resending: after the leader has deferred a proposal, and after it has not replied at all.
+    // Milliseconds before resending a proposal that the leader has deferred (asked to be retried later).
     private const int DeferralDelay = 10;
+
+    // Milliseconds without progress before resending. The limit doubles with each resend.
     private const int InitialSilenceLimit = 1000;
 
     private const int MaxResendWindow = 1 << 30;
@@ -41,10 +45,10 @@ internal sealed class ProposalForwarder<TWaiter>(
     private IPeerLink? _laneOwner;
     private bool _isLargeInFlight;
 
-    // Whether some proposals could not be sent at once, so that the host may have withdrawn them meanwhile.
+    // Whether some proposals had to wait. If so, the host is asked whether each is still wanted before it is sent.
     private bool _isDelayed;
     private volatile bool _reachesLeader = true;
-    private long _term;
+    private long _term; // the term in which the last frame was sent
     private long _resendAt;
     private long _leaderSeenAt = time.Milliseconds();
     private long _progressAt;
@@ -55,7 +59,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     // A leader that is merely slow has already received the proposals, and must not be sent the whole backlog at every
     // retry.
     private long _resendWindow;
-    private long _resendBudget;
+    private long _resendBudget; // the bytes that are left of _resendWindow
 
     /// <summary>The id of this run of the node, which is the first part of its proposal ids.</summary>
     public long Session { get; private set; }
@@ -86,8 +90,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     }
 
     /// <summary>
-    /// Called after each input. Reports refusals, then sends the queued proposals to the leader, or appends them if
-    /// this member leads.
+    /// Called after each call into the Raft server. Reports refusals, then sends the queued proposals to the leader, or
+    /// appends them if this member leads.
     /// </summary>
     public void Forward(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
@@ -169,7 +173,11 @@ internal sealed class ProposalForwarder<TWaiter>(
             (_queue, _progressAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
     }
 
-    /// <summary>Fails the proposals whose deadline has passed; true if there were any.</summary>
+    /// <summary>
+    /// Fails the proposals whose deadline has passed; true if there were any. Time does not count while
+    /// <paramref name="isPaused"/> is true. <paramref name="uncommittedBytes"/> extends the timeout, because a large
+    /// backlog takes longer to replicate.
+    /// </summary>
     public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
     {
         long completed = _proposals.Completed;
@@ -194,6 +202,9 @@ internal sealed class ProposalForwarder<TWaiter>(
             host.OnLost(waiter, ProposalFate.Unknown);
     }
 
+    /// <summary>
+    /// Fails proposals, oldest first, until <paramref name="through"/> proposals in total have left the queue.
+    /// </summary>
     private void FailAll(long through)
     {
         _lane?.Dispose();
@@ -206,6 +217,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
     }
 
+    /// <summary>On a leader: appends the queued proposals to its own log, until one has to wait.</summary>
     private void Append(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
         while (_proposals.TryPeek(server.Term, out OutstandingProposal<TWaiter> next))
@@ -245,6 +257,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     private void Send(IPeerLink link, IFrameQueue queue, long term)
     {
         bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
+        // Start over after a new connection, a new term or a lost large proposal. Otherwise widen the resend window
+        // once it is used up and everything sent is resolved.
         if (queue != _queue || term != _term || isLargeProposalLost)
         {
             if (time.Milliseconds() < _resendAt)
@@ -276,6 +290,7 @@ internal sealed class ProposalForwarder<TWaiter>(
                 continue;
             }
 
+            // A condition is a precondition that travels with the proposal, for the leader to check.
             if (!admission.TryGetCondition(next.Waiter, wasSent, out IProposalCondition? condition))
             {
                 host.OnRefused(next.Waiter, ProposalRefusal.Aborted);
@@ -333,15 +348,21 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private void SendFrame(IFrameQueue queue, long term)
     {
-        // If earlier proposals were abandoned, mark this frame as the first, so that the leader reopens the session.
+        // After deferring a proposal, the leader drops this session's frames until one is marked as starting at the
+        // oldest proposal. Also set the mark if the earlier proposals were abandoned, since they will never be resent.
         bool isFirst = queue != _queue || term != _term
             || header.SequenceOf(_frame[0].Payload.Span) == _proposals.OldestSequence;
-        ForwardingCodec.Write(queue, new ForwardingFrameInfo(term, Session, _proposals.OldestSequence, isFirst), _frame);
+        ForwardingCodec.Write(
+            queue, new ForwardingFrameInfo(term, Session, _proposals.OldestSequence, isFirst), _frame);
         _frame.Clear();
         _leaderSeenAt = _progressAt = time.Milliseconds();
         (_queue, _term) = (queue, term);
     }
 
+    /// <summary>
+    /// Reports refused proposals to the host, in order. <paramref name="applied"/> is the sequence number of the
+    /// proposal being applied, or 0. Any earlier proposal that is still queued must have been refused.
+    /// </summary>
     private void ReportRefusals(long applied)
     {
         while (_proposals.TryTakeRefused(applied, out TWaiter waiter, out byte reason))

@@ -18,7 +18,7 @@ internal sealed partial class Epoll
     private const int CloseOnExec = 0x80000;
     private const int LargestEvent = 16;
 
-    // struct epoll_event is packed only on x86-64.
+    // struct epoll_event holds a 32-bit event mask and the caller's 64-bit key. It is packed only on x86-64.
     private static readonly int KeyOffset = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 4 : 8;
     private static readonly int EventSize = KeyOffset + sizeof(long);
 
@@ -39,9 +39,9 @@ internal sealed partial class Epoll
     public void Add(SafeHandle socket, long key) => Control(AddOperation, socket, key, ReadEvents);
 
     /// <summary>
-    /// Registers an accepted socket. Epoll reports one immediate event (a new socket is writable), but no data until
-    /// <see cref="WatchReadable"/>. So accepted sockets are reported in the order of their arrival, whether or not they
-    /// have data.
+    /// Registers a newly accepted socket for writability only. A new socket is always writable, so epoll reports it at
+    /// once. Accepted sockets are thus reported in the order of their arrival, whether or not they have data. Call
+    /// <see cref="WatchReadable"/> afterwards to be notified of data.
     /// </summary>
     public void AddAccepted(SafeHandle socket, long key) => Control(AddOperation, socket, key, Output | EdgeTriggered);
 
@@ -51,8 +51,9 @@ internal sealed partial class Epoll
     public void WatchReadable(SafeHandle socket, long key) => Control(ModifyOperation, socket, key, ReadEvents);
 
     /// <summary>
-    /// Also reports free space in the send buffer. This is enabled only after a send has blocked: an early event would
-    /// put the socket ahead of others whose data arrived first.
+    /// Also reports free space in the send buffer. Call this only after a send has blocked. Otherwise the socket would
+    /// enter epoll's ready list at once, and its next data would be reported before data that reached other sockets
+    /// earlier.
     /// </summary>
     public void WatchWritable(SafeHandle socket, long key) =>
         Control(ModifyOperation, socket, key, ReadEvents | Output);
@@ -72,6 +73,7 @@ internal sealed partial class Epoll
         {
             ReadOnlySpan<byte> entry = _events.AsSpan(index * EventSize, EventSize);
             uint events = BinaryPrimitives.ReadUInt32LittleEndian(entry);
+            // Any flag other than Input and Output is a hang-up or an error, which counts as readable and writable.
             return new SocketEvent(
                 BinaryPrimitives.ReadInt64LittleEndian(entry[KeyOffset..]),
                 IsReadable: (events & ~Output) != 0,

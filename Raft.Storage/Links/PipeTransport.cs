@@ -3,12 +3,14 @@ using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>A connection over a pipe that a <see cref="RaftTransport"/> has supplied.</summary>
+/// <summary>
+/// A connection over an <see cref="IDuplexPipe"/> from the application's own <see cref="RaftTransport"/>.
+/// </summary>
 /// <remarks>
-/// Completing a pipe recycles its memory, but any thread may close a transport while another one sends, or parses a
-/// segment. So <see cref="Close"/> only cancels the pending operations, and each direction is completed only after the
-/// pending send or the reader has finished. Whatever the pipe throws becomes an <see cref="IOException"/>, like the
-/// failure of a socket.
+/// Completing a pipe recycles its memory. But one thread may close the transport while another thread still uses that
+/// memory to send or parse. So <see cref="Close"/> only cancels the pending operations, and each direction is completed
+/// only after the pending send or the reader has finished. Whatever the pipe throws becomes an
+/// <see cref="IOException"/>, like the failure of a socket.
 /// </remarks>
 internal sealed class PipeTransport(IDuplexPipe pipe) : Transport
 {
@@ -88,8 +90,8 @@ internal sealed class PipeTransport(IDuplexPipe pipe) : Transport
     internal override void OnReaderCompleted() => _readerDone.TrySetResult();
 
     /// <summary>
-    /// Runs the application's code on the thread pool, because the caller of <see cref="Close"/> may hold a lock. A
-    /// failure is ignored, so that the remaining steps still run.
+    /// Runs a method of the pipe on the thread pool, because the pipe is the application's code and the caller of
+    /// <see cref="Close"/> may hold a lock. A failure is ignored, so that the remaining steps still run.
     /// </summary>
     private static ConfiguredTaskAwaitable RunStep(Func<ValueTask> step) =>
         Task.Run(() => step().AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

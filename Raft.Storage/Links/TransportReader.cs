@@ -14,12 +14,13 @@ namespace Raft.Storage.LowLevel;
 /// <para>
 /// Messages are parsed in place, in the pipe's segment. Only a message that spans several reads is assembled in a
 /// buffer. That buffer grows geometrically, so copying is linear in the size of the message. It also grows only in
-/// proportion to the bytes actually received, so a peer cannot exhaust memory by announcing a huge length. A socket of
-/// the epoll loop bypasses the pipe and receives directly into the buffer.
+/// proportion to the bytes actually received, so a peer cannot exhaust memory by announcing a huge length. An
+/// <c>EpollTransport</c> bypasses the pipe and receives directly into the buffer.
 /// </para>
 /// <para>
-/// A read has two steps, <see cref="ReceiveAsync"/> and <see cref="Accept"/>, so that <see cref="Unread"/> changes only
-/// on the caller's thread, also while a <see cref="ReadAhead"/> is pending.
+/// A read has two steps: <see cref="ReceiveAsync"/> waits for bytes, and <see cref="Accept"/> adds them to
+/// <see cref="Unread"/>. A read that completes in the background (<see cref="ReadAhead"/>) therefore never changes
+/// <see cref="Unread"/> while the caller is parsing it.
 /// </para>
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
@@ -34,7 +35,7 @@ public sealed class TransportReader
     private readonly EpollTransport? _epoll;
     private int _minCapacity = 1024;
     private int _maxIdleCapacity = 64 * 1024;
-    private bool _areLengthsExact;
+    private bool _areLengthsExact; // whether _needed is a message's full length, not just a lower bound
     private byte[] _buffer = [];
 
     // The unread bytes are _window[_start.._end]. The window is the pipe's segment while _segmentEnd is set, and
@@ -45,7 +46,7 @@ public sealed class TransportReader
     private SequencePosition? _segmentEnd;
 
     private ReadOnlySequence<byte> _received;
-    private int _needed;
+    private int _needed; // the minimum length of the incomplete message
     private Task<int>? _readAhead;
     private TimeSlice _slice;
 
@@ -232,13 +233,14 @@ public sealed class TransportReader
     {
         Debug.Assert(_segmentEnd is null, "The unread bytes must be in the buffer.");
         long length = _end - _start;
+        // Also reserve space for the missing part of the message, but only a bounded amount before it has arrived.
         long speculative = _areLengthsExact ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);
         long wanted = Math.Max(count, Math.Min(_needed - length, speculative));
         if (wanted <= _buffer.Length - _end)
             return;
 
-        // A request with many arguments needs a little more after each read. Compacting a buffer that is more than half
-        // full each time would be quadratic.
+        // Without exact lengths, a request with many arguments needs a little more space after each read. Compacting
+        // each time would be quadratic, so a buffer that is more than half full grows instead.
         ReadOnlySpan<byte> unread = Unread.Span;
         if (length + wanted <= _buffer.Length && (_areLengthsExact || length <= _buffer.Length / 2))
         {
@@ -256,9 +258,12 @@ public sealed class TransportReader
 
     private int GrownCapacity(long length, long wanted)
     {
-        // A pipe's last read may bring the start of the next message, which must not cause another copy.
+        // The read that completes a large message may also bring the start of the next message. Leave space for that,
+        // to avoid another copy.
         long message = _needed + (_epoll is null && _needed > MaxPipeRead ? MaxPipeRead : 0L);
+        // At least double the unread length, unless the message's exact length is known.
         long least = Math.Max(length + wanted, _areLengthsExact && _needed > length ? 0 : 2 * length);
+        // Grow towards the whole message, but to no more than about four times the bytes received.
         long capacity = Math.Max(least, Math.Min(message, (4 * length) + MaxSpeculativeBytes));
         return (int)Math.Clamp(capacity, _minCapacity, Array.MaxLength);
     }

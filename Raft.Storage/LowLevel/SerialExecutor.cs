@@ -1,20 +1,21 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Runs a drain function on one thread at a time. The thread that signals an idle executor runs the function inline,
-/// which saves a thread switch; a thread that signals a busy one only sets a flag, which makes the running thread drain
-/// again. Long work moves to a dedicated thread, so that it blocks no network thread.
+/// Runs a drain function, which processes all pending work, on one thread at a time. A thread that signals an idle
+/// executor runs the function inline (on its own stack), which saves a thread switch. A thread that signals a busy
+/// executor only sets a flag, which makes the running thread drain again. Long work moves to a dedicated thread, so
+/// that it blocks no network thread.
 /// </summary>
 /// <remarks>
 /// Any work may turn out to be slow, and delayed heartbeats would cause an election. So a thread that sends or receives
-/// heartbeats never runs the work inline (<see cref="ForbidInline"/>), and a socket loop gets a new thread if its
-/// current thread stays in inline work for too long (<see cref="SocketLoop.BeginInlineWork"/>).
+/// heartbeats never runs the work inline (<see cref="ForbidInline"/>). And if inline work keeps the thread of the
+/// socket event loop for too long, a new thread takes over that loop (<see cref="SocketLoop.BeginInlineWork"/>).
 /// </remarks>
 internal sealed class SerialExecutor : IDisposable
 {
     private const int Idle = 0;
     private const int Running = 1;
-    private const int Signalled = 2;
+    private const int Signalled = 2; // running, and more work has arrived
 
     [ThreadStatic]
     private static bool _isInlineForbidden;

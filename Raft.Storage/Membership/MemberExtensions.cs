@@ -14,6 +14,9 @@ public static class MemberExtensions
     /// <summary>Whether a member votes and stores the data.</summary>
     internal static bool CanLead(this Member member) => member.IsVoter && member.Role != MemberRole.Witness;
 
-    /// <summary>Whether a member has its intended role, rather than waiting for its promotion.</summary>
+    /// <summary>
+    /// Whether a member has its intended role. False for a new member that is still catching up before it becomes a
+    /// voter.
+    /// </summary>
     internal static bool HasIntendedRole(this Member member) => member.IsVoter || member.Role == MemberRole.Learner;
 }

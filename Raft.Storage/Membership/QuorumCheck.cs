@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Checks that a cluster can do without a voter. A majority of the remaining voters must respond; otherwise nothing
-/// could be committed any more, not even an entry that reverts the change.
+/// Checks on the leader that a voter can safely be removed or demoted. A majority of the remaining voters must respond;
+/// otherwise nothing could be committed any more, not even an entry that reverts the change.
 /// </summary>
 /// <remarks>
 /// A machine that has just failed still looks healthy, and its last replies may be in flight. So only replies to a new
@@ -14,12 +14,13 @@ internal static class QuorumCheck
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    /// <returns>Why the member's vote is needed; null if it is not, or if this node no longer leads.</returns>
+    /// <returns>The reason to refuse the change. Null if the change is safe, or if this node no longer leads.</returns>
     public static async Task<string?> RunAsync(MembershipContext context, int nodeId)
     {
         long began = Platform.TickCount;
         long round = 0;
         context.Step(server => round = server.BeginRound());
+        // The round is 0 if this node is not the leader.
         while (round > 0)
         {
             (bool isSettled, string? objection) = context.Read(Evaluate, (true, null));
@@ -42,6 +43,8 @@ internal static class QuorumCheck
             if (2 * (remaining - silent.Length) > remaining)
                 return (true, null);
 
+            // No majority has replied yet. A silent voter counts as lost once it is disconnected or the election
+            // timeout has passed. Refuse if the lost voters rule out a majority; otherwise keep waiting.
             bool hasTimedOut = Platform.TickCount - began > server.Options.ElectionTimeout.TotalMilliseconds;
             int[] lost = [.. silent.Select(peer => peer.Id).Where(id => hasTimedOut || !context.Mesh.IsConnected(id))];
             return (2 * (remaining - lost.Length) <= remaining, $"without node {nodeId} there would be no majority: "
@@ -49,6 +52,7 @@ internal static class QuorumCheck
                 + "Start or remove those first");
         }
 
+        // A peer whose disk was wiped cannot vote, so its replies do not count.
         bool HasResponded(PeerStatus peer) =>
             !peer.IsWiped && context.Mesh.IsConnected(peer.Id) && peer.AnsweredRound >= round;
     }

@@ -22,16 +22,18 @@ internal enum Verdict
 }
 
 /// <summary>
-/// A proposal or a read that a caller waits for. The first answer to an attempt counts, and later ones are ignored.
-/// Answering is cheap and safe under any lock: the caller's continuation runs later, on the thread pool.
+/// A proposal or a read that a caller waits for. A request may take several attempts. To "answer" an attempt is to set
+/// its <see cref="Verdict"/>; the first answer counts, and later ones are ignored. Answering is cheap and safe under
+/// any lock: the caller's continuation runs later, on the thread pool.
 /// </summary>
 /// <remarks>
-/// Successful proposals are pooled, so a request that has been answered may already serve another call. It must not be
-/// answered again, except by a node that is stopping. The methods are thread-safe. Only the <see cref="RequestQueue"/>
-/// sets the properties, under its lock.
+/// The objects of successful proposals are pooled, so a request that has been answered may already be in use for
+/// another call. It must not be answered again, except by a node that is stopping. The methods are thread-safe. Only
+/// the <see cref="RequestQueue"/> sets the properties, under its lock.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
+    // The values of _phase, which settles the race between executing a request and withdrawing it.
     private const int Waiting = 0;
     private const int Begun = 1;
     private const int Withdrawn = 2;
@@ -48,7 +50,9 @@ internal abstract class Request : IThreadPoolWorkItem
 
     public virtual bool IsRead => false;
 
-    /// <summary>Whether a read skips the confirmation by a majority.</summary>
+    /// <summary>
+    /// Whether a read uses this node's state without confirmation by a majority, and so may be stale.
+    /// </summary>
     public bool IsLocal { get; init; }
 
     /// <summary>The queue that completes the caller's task. Null in the simulator, which polls the verdict.</summary>

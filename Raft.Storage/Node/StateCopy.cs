@@ -2,16 +2,19 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>The state at one entry, as a snapshot or a backup holds it.</summary>
+/// <summary>A node's state as of one log entry, ready to be written to a snapshot or a backup.</summary>
 /// <param name="Last">The last entry in the state.</param>
 /// <param name="Time">The time of that entry.</param>
 /// <param name="Members">The members as of that entry.</param>
-/// <param name="Content">Which tables precede the state machine's bytes.</param>
+/// <param name="Content">Which of the node's deduplication tables precede the state machine's bytes.</param>
 /// <param name="Write">Writes those tables and the state machine's bytes.</param>
 internal sealed record StateCopy(
     EntryId Last, long Time, ClusterConfiguration Members, NodeSnapshotContent Content, Action<Stream> Write);
 
-/// <summary>Which of the node's own tables precede the state machine's bytes.</summary>
+/// <summary>
+/// Which deduplication tables a snapshot has before the state machine's bytes. The node keeps these tables so that a
+/// retried proposal is not applied twice.
+/// </summary>
 internal enum NodeSnapshotContent
 {
     /// <summary>No table: only the state machine's bytes.</summary>

@@ -19,8 +19,9 @@ internal enum StateMachineActivity
 /// would otherwise remain the leader, and log nothing, while it answers no request.
 /// </summary>
 /// <remarks>
-/// The state machine thread only counts its steps, and the node's tick samples the count, so applying an entry reads no
-/// clock. Durations are real time: a hang must be detected even if a test does not advance its fake clock.
+/// To avoid reading the clock for each entry, the state machine thread only counts its steps (calls). A periodic check
+/// notices when the count stops changing. Durations are real time: a hang must be detected even if a test does not
+/// advance its fake clock.
 /// </remarks>
 internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
 {

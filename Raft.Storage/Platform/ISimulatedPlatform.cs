@@ -1,8 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// What a deterministic simulator puts in place of the operating system for one node. <see cref="Platform"/> describes
-/// each member. Only one thread runs at a time, and the simulator decides which.
+/// The clock, disk, threads and network that a deterministic simulator gives one node in place of the operating system.
+/// <see cref="Platform"/> forwards its calls here during a simulation. Only one thread runs at a time, and the
+/// simulator decides which.
 /// </summary>
 internal interface ISimulatedPlatform
 {
@@ -14,7 +15,9 @@ internal interface ISimulatedPlatform
 
     IDisk Disk { get; }
 
-    /// <summary>Adjusts the log's settings. The simulator does the work of the sync thread.</summary>
+    /// <summary>
+    /// Adjusts the log's settings. The log starts no thread for its fsyncs, because the simulator runs them.
+    /// </summary>
     RaftLogOptions Configure(RaftLogOptions options);
 
     /// <summary>Runs work later, as another thread would. The work may block.</summary>

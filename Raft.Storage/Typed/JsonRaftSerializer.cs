@@ -38,7 +38,7 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     }
 
     /// <summary>
-    /// Whether the JSON has no object references ($id, $ref). References would make the output depend on the order and
+    /// Whether object references ($id, $ref) are disabled. References would make the output depend on the order and
     /// identity of objects.
     /// </summary>
     public bool HasNoReferences => _options.ReferenceHandler is null;

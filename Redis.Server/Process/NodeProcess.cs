@@ -25,6 +25,7 @@ internal sealed class NodeProcess(
     /// <summary>Runs the node until it is stopped or fails, and returns the exit code.</summary>
     public async Task<int> RunAsync()
     {
+        // With daemonize, this is a pipe to the launching process, which shows the startup log. Otherwise it is null.
         using Stream? launcher = Daemon.Detach();
         LogSink sink;
         try
@@ -51,7 +52,7 @@ internal sealed class NodeProcess(
         using PosixSignalRegistration interrupt = StopOn(PosixSignal.SIGINT, sink, logger);
         using PosixSignalRegistration hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP,
             context => context.Cancel = true);
-        earlyStop.Dispose();
+        earlyStop.Dispose(); // the handlers above replace those that were active during startup
         if (Environment.GetEnvironmentVariable(LocalNode.StopWithParentVariable) is { Length: > 0 })
             WatchStandardInput();
         try
@@ -128,6 +129,7 @@ internal sealed class NodeProcess(
             Environment.Exit(ExitCode.Success); // safe: acknowledged writes are durable
         });
 
+    /// <summary>Stops the node when standard input closes, which means that the parent process has exited.</summary>
     private void WatchStandardInput() => new Thread(() =>
     {
         using Stream input = Console.OpenStandardInput();

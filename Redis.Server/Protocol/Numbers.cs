@@ -15,8 +15,8 @@ internal static class Numbers
     public const int MaxDoubleLength = 32;
 
     /// <summary>
-    /// string2ll: only the canonical decimal form is a number. No plus sign, no space, no leading zero, no "-0", no
-    /// overflow.
+    /// Parses an integer as Redis's string2ll does. Only the canonical decimal form is accepted: no plus sign, space,
+    /// leading zero, "-0" or overflow.
     /// </summary>
     public static bool TryParseInteger(ReadOnlySpan<byte> text, out long value)
     {
@@ -32,7 +32,7 @@ internal static class Numbers
         bool negative = text[0] == '-';
         int i = negative ? 1 : 0;
         uint digit = (uint)(text[i] - '0');
-        if (digit - 1 > 8)
+        if (digit - 1 > 8) // the first digit must be 1 to 9
             return false;
         ulong sum = digit;
         for (i++; i < text.Length; i++)
@@ -84,6 +84,7 @@ internal static class Numbers
         else
         {
             const NumberStyles Style = NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+            // double.TryParse would accept "NaN" and trailing NUL bytes, so check the first and last byte.
             if (digits[0] is not ((>= (byte)'0' and <= (byte)'9') or (byte)'.')
                 || digits[^1] == 0
                 || !double.TryParse(digits, Style, CultureInfo.InvariantCulture, out value))
@@ -110,8 +111,9 @@ internal static class Numbers
     }
 
     /// <summary>
-    /// Formats a double as d2string does since Redis 7.2: an integral value as an integer, and any other with digits
-    /// that round-trip, in the notation of fpconv_dtoa. Returns the length.
+    /// Formats a double as Redis's d2string does since 7.2, and returns the length. An integral value is written as an
+    /// integer. Other values get the digits of Redis's Grisu2 algorithm, or the shortest digits that round-trip if
+    /// <paramref name="useShortestDigits"/> is true.
     /// </summary>
     public static int FormatDouble(double value, Span<byte> destination, bool useShortestDigits = false)
     {

@@ -27,9 +27,9 @@ internal sealed class RequestParser
 
     private ArgRange[] _ranges = new ArgRange[8];
     private int _count;
-    private int _expected;
-    private int _position;
-    private int _bulkLength = -1;
+    private int _expected; // the number of arguments that the request's header announced
+    private int _position; // the bytes of the current request that are already parsed
+    private int _bulkLength = -1; // the current argument's length; -1 until its length line is parsed
     private byte[]? _inlineFrame;
     private int _inlineLength;
 
@@ -65,7 +65,10 @@ internal sealed class RequestParser
     /// <summary>The arguments of the complete request, as views of its frame.</summary>
     public CommandArgs Args(ReadOnlySpan<byte> frame) => new(frame, _ranges.AsSpan(0, _count));
 
-    /// <summary>Restores the arguments of a short request that another parser has completed.</summary>
+    /// <summary>
+    /// Takes over the argument positions that another parser found, so that a request need not be parsed again. The
+    /// request must have at most 8 arguments.
+    /// </summary>
     public void Restore(ReadOnlySpan<ArgRange> ranges)
     {
         for (int i = 0; i < ranges.Length; i++)
@@ -143,6 +146,7 @@ internal sealed class RequestParser
         int position = _position;
         int count = _count;
         int maxCount = Math.Min(_expected, ranges.Length);
+        // Each argument is "$d\r\n" or "$dd\r\n", followed by its bytes and "\r\n".
         while (count < maxCount && position + 5 < input.Length && input[position] == '$')
         {
             uint length = (uint)(input[position + 1] - '0');

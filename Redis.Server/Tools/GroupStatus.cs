@@ -19,15 +19,20 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
         ? $"{Id,-32} {"none answers",-22} {Nodes,5} {Slots,6}"
         : $"{Id,-32} {Leader,-22} {Nodes,5} {Slots,6} {Leaving,8} {Keys,12}";
 
-    /// <summary>Queries all groups that a node knows; empty if its group is alone.</summary>
+    /// <summary>Queries all shard groups that a node knows. Returns an empty list if there is only one group.</summary>
     public static IReadOnlyList<GroupStatus> Query(string host, int port, NodeAccess access, TimeSpan timeout)
     {
         IReadOnlyList<IGrouping<string, string[]>> groups = NodesAt(host, port, access, timeout);
         return groups.Count > 1 ? [.. groups.Select(group => Query([.. group], access, timeout))] : [];
     }
 
+    /// <summary>
+    /// Finds the leader among one group's nodes and asks it for the status. Each node is given as the fields of its
+    /// line in CLUSTER NODES.
+    /// </summary>
     private static GroupStatus Query(List<string[]> nodes, NodeAccess access, TimeSpan timeout)
     {
+        // The first field is the node's name, which begins with its group's id.
         string id = nodes[0][0][..ShardGroup.IdLength];
         foreach (string address in nodes.Select(AddressOf))
         {
@@ -76,8 +81,10 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
         }
     }
 
+    // The second field is "host:port@cluster-port".
     private static string AddressOf(string[] node) => node[1].Split('@')[0];
 
+    // The slots follow eight fixed fields. Each is "slot", "first-last", or a migration such as "[slot->-node]".
     private static string[] SlotsOf(IEnumerable<string[]> nodes) => [.. nodes.SelectMany(node => node.Skip(8))];
 
     private static int CountOf(IEnumerable<string> slots) => slots.Where(slot => slot[0] != '[').Sum(slot =>

@@ -49,16 +49,19 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                 if (reply.MovedTo is { } leader && leader != Address)
                 {
                     SwitchTo(leader);
+                    // Follow a redirect at once. Late in the call, go through the timeout check and the pause below, so
+                    // that a redirect loop ends.
                     if (Stopwatch.GetElapsedTime(start) < RetryTimeout / 2)
                         continue;
                 }
                 else
                 {
-                    SwitchTo(Addresses[_next++ % Addresses.Count]); // it may be partitioned from the leader
+                    SwitchTo(Addresses[_next++ % Addresses.Count]); // this node may be cut off from the leader
                 }
             }
             catch (IOException exception)
             {
+                // Give up early once every node has rejected the credentials.
                 if (exception is NodeRefusalException { IsDenial: true } && denied.Add(Address)
                     && denied.IsSupersetOf(Addresses))
                 {

@@ -5,7 +5,8 @@ namespace Redis.Server.Engine;
 /// the available precision", 1971). Operands must be far from overflow and underflow.
 /// </summary>
 /// <remarks>
-/// Uses only the operations that IEEE 754 defines exactly. .NET never fuses a multiplication with an addition.
+/// Results are the same on every platform: only operations that IEEE 754 defines exactly are used, and .NET never fuses
+/// a multiplication with an addition.
 /// </remarks>
 /// <param name="High">The value, rounded to the nearest double.</param>
 /// <param name="Low">The rounding error.</param>
@@ -45,7 +46,7 @@ internal readonly record struct DoubleDouble(double High, double Low)
         return Normalize(quotient, remainder / b.High);
     }
 
-    /// <summary>The exact sum.</summary>
+    /// <summary>The exact sum (Knuth's TwoSum).</summary>
     public static DoubleDouble Sum(double a, double b)
     {
         double sum = a + b;
@@ -53,7 +54,7 @@ internal readonly record struct DoubleDouble(double High, double Low)
         return new DoubleDouble(sum, a - (sum - fromB) + (b - fromB));
     }
 
-    /// <summary>The exact product.</summary>
+    /// <summary>The exact product (Dekker's TwoProduct).</summary>
     public static DoubleDouble Product(double a, double b)
     {
         double product = a * b;
@@ -70,13 +71,14 @@ internal readonly record struct DoubleDouble(double High, double Low)
         return root == 0 ? 0 : Normalize(root, (High - square.High - square.Low + Low) / (2 * root));
     }
 
+    /// <summary>The exact sum of two doubles, of which the first has the larger magnitude (Fast2Sum).</summary>
     private static DoubleDouble Normalize(double larger, double smaller)
     {
         double sum = larger + smaller;
         return new DoubleDouble(sum, smaller - (sum - larger));
     }
 
-    /// <summary>Two halves of 26 bits, whose products are exact.</summary>
+    /// <summary>Splits a double into two halves of 26 bits, whose products are exact (Veltkamp).</summary>
     private static (double High, double Low) Split(double value)
     {
         double scaled = ((1 << 27) + 1) * value;

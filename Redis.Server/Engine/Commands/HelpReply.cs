@@ -9,7 +9,9 @@ internal static class HelpReply
 {
     private static readonly Lazy<Dictionary<string, List<string>>> Texts = new(Load);
 
-    /// <summary>Writes the help of <paramref name="container"/> (upper case).</summary>
+    /// <summary>
+    /// Writes the help of a command that has subcommands, such as CLIENT. Its name must be in upper case.
+    /// </summary>
     public static void Write(RespWriter reply, string container)
     {
         List<string> lines = Texts.Value[container];

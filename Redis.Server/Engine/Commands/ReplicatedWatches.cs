@@ -6,8 +6,8 @@ namespace Redis.Server.Engine;
 /// The log index up to which the client's node saw no change to the keys. On a retry, it is the index of the previous
 /// attempt.
 /// </param>
-/// <param name="EarliestExpiry">See <see cref="WatchSet.EarliestExpiry"/>.</param>
-/// <param name="Keys">See <see cref="WatchSet.EncodeKeys"/>.</param>
+/// <param name="EarliestExpiry">When the first watched key or hash field expires, which counts as a change.</param>
+/// <param name="Keys">The watched keys, encoded by <see cref="WatchSet.EncodeKeys"/>.</param>
 internal readonly record struct WatchClause(byte Attempt, long Index, long EarliestExpiry, ReadOnlyMemory<byte> Keys);
 
 /// <summary>What every node concludes from a <see cref="WatchClause"/>.</summary>
@@ -40,7 +40,9 @@ internal enum WatchVerdict
 /// </remarks>
 internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
 {
-    /// <summary>Milliseconds of cluster time after which an unused replicated watch is dropped.</summary>
+    /// <summary>
+    /// Milliseconds, by the timestamps of log entries, after which an unused replicated watch is dropped.
+    /// </summary>
     public const long Lifetime = 10_000;
 
     // Bounds the retries when the cluster is so slow that the watch expires before each attempt.
@@ -49,6 +51,8 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
 
     // Keyed by the index of the entry that created the watch, which is also deadline order.
     private readonly SortedDictionary<long, (long Deadline, WatchSet Keys)> _watches = [];
+
+    // The watches whose keys the current entry has changed. EndEntry drops them.
     private readonly HashSet<long> _changed = [];
     private long _nextDeadline = long.MaxValue;
 
@@ -58,6 +62,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     /// <summary>Decides whether the transaction in the current entry runs.</summary>
     public WatchVerdict Decide(in WatchClause clause)
     {
+        // A retry consumes the watch that its previous attempt created. If that watch still exists, no key has changed.
         bool isIntact = clause.Attempt > 0 && !_changed.Contains(clause.Index) && Remove(clause.Index);
         if (clause.EarliestExpiry < context.Now)
             return WatchVerdict.Changed;
@@ -93,7 +98,10 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         }
     }
 
-    /// <summary>For each watch: index, deadline (8 bytes each), length of its keys (4 bytes), the keys.</summary>
+    /// <summary>
+    /// Saves the watches in a snapshot. For each watch: index, deadline (8 bytes each), length of its keys (4 bytes),
+    /// the keys.
+    /// </summary>
     public void Save(RdbExtras extras)
     {
         if (_watches.Count == 0)

@@ -11,7 +11,10 @@ internal sealed class EffectStream(CommandContext context)
     /// <summary>Raised before each entry, while effects are recorded.</summary>
     public event Action? EntryBeginning;
 
-    /// <summary>Raised after an entry that had effects, with its commands. They start and end in database 0.</summary>
+    /// <summary>
+    /// Raised after an entry that had effects, with its commands. The commands assume that database 0 is selected, and
+    /// leave it selected.
+    /// </summary>
     public event Action<ReadOnlySpan<byte>> EntryApplied
     {
         add

@@ -1,20 +1,23 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The payload with which a node proposes a blocking command again. This is needed when the node was wrongly presumed
-/// dead, so that its blocked commands were removed. The command keeps its original deadline. Layout: kind, deadline (8
-/// bytes), inner payload. This header comes after the proposal id and user headers.
+/// The log entry payload with which a node proposes a blocking command such as BLPOP again. When the cluster presumes a
+/// node dead, it removes that node's blocked commands. If the node is in fact alive, it proposes them again with their
+/// original deadlines. Layout: payload kind (1 byte), deadline (8 bytes), inner payload. In an entry, this header
+/// follows the headers for the proposal id and the ACL user.
 /// </summary>
 /// <remarks>
-/// From <see cref="GroupVersion.StrictTokens"/> on, a command with an idempotency token also carries the fingerprint of
-/// the original request (8 bytes) after the deadline. The fingerprint cannot be recomputed, because the arguments may
-/// have been rewritten when the command blocked (XREAD replaces <c>$</c> with an id).
+/// From <see cref="GroupVersion.StrictTokens"/> on, a command with an idempotency token also carries the fingerprint
+/// (hash) of the original request (8 bytes) after the deadline. The fingerprint cannot be recomputed, because the
+/// arguments may have been rewritten when the command blocked (XREAD replaces <c>$</c> with an id).
 /// </remarks>
 internal static class ResumedPayload
 {
     private const int HeaderSize = 1 + sizeof(long);
 
-    /// <summary>Rebuilds the waiter's request, including its token, RESP version and database.</summary>
+    /// <summary>
+    /// Rebuilds a blocked client's request, including its idempotency token (RAFT.ONCE), RESP version and database.
+    /// </summary>
     public static byte[] Build(BlockedClient waiter, int groupVersion = GroupVersion.Newest)
     {
         ReadOnlyMemory<byte> payload = waiter.Frame;
@@ -23,15 +26,16 @@ internal static class ResumedPayload
             RequestParser parser = new() { MaxBulkLength = int.MaxValue };
             parser.Parse(waiter.Frame, out _);
             payload = FrameRewriting.Build([OnceCommand.Row.TopLevelName, once.Token], parser.Args(waiter.Frame), 0);
+            // RESP2 is the default, and needs no header.
             payload = once.Version == 2 ? payload : OncePayload.Wrap(once.Version, [], payload.Span);
         }
 
         payload = DatabasePayload.Wrap(waiter.Database, payload);
-        if (waiter.Once is { Fingerprint: var sum } && groupVersion >= GroupVersion.StrictTokens)
+        if (waiter.Once is { Fingerprint: var fingerprint } && groupVersion >= GroupVersion.StrictTokens)
         {
             byte[] withFingerprint = new byte[HeaderSize + sizeof(long) + payload.Length];
-            new PayloadWriter(withFingerprint).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline).Put((long)sum)
-                .Put(payload.Span);
+            new PayloadWriter(withFingerprint).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline)
+                .Put((long)fingerprint).Put(payload.Span);
             return withFingerprint;
         }
 

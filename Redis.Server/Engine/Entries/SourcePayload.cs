@@ -34,9 +34,9 @@ internal enum SourceStep : byte
 }
 
 /// <summary>
-/// The payload of a <see cref="SourceStep"/>. Layout: kind, step, source number and replication offset before the step
-/// (8 bytes each, little-endian), the step's data. The source number is the log index of the REPLICAOF entry that
-/// selected the source; steps proposed for an earlier source are ignored.
+/// The log entry payload of a <see cref="SourceStep"/>. Layout: payload kind (1 byte), step (1 byte), source number (8
+/// bytes), replication offset before the step (8 bytes), the step's data. Numbers are little-endian. The source number
+/// is the log index of the REPLICAOF entry that selected the source; steps proposed for an earlier source are ignored.
 /// </summary>
 internal static class SourcePayload
 {

@@ -1,10 +1,13 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The payload of EXEC. Layout: kind, number of commands (4 bytes, little-endian), their RESP arrays. From
-/// <see cref="GroupVersion.Redis88"/> on, an EXEC with conditions (IFEQ, NX, …) is stored before the commands, and is
-/// not included in their number.
+/// The log entry payload of a MULTI/EXEC transaction. Layout: payload kind (1 byte), number of queued commands (4
+/// bytes, little-endian), the commands as RESP arrays.
 /// </summary>
+/// <remarks>
+/// From <see cref="GroupVersion.Redis88"/> on, EXEC may have conditions (IFEQ, NX, …). The EXEC request itself is then
+/// stored before the queued commands, and is not counted among them.
+/// </remarks>
 internal static class TransactionPayload
 {
     private const int HeaderSize = 5;
@@ -21,6 +24,7 @@ internal static class TransactionPayload
         return payload;
     }
 
+    /// <summary>Returns the number of queued commands, and the offset of the first RESP array.</summary>
     public static (int Count, int FramesAt) Read(ReadOnlySpan<byte> payload) =>
         (new PayloadReader(payload, 1).Int(), HeaderSize);
 }

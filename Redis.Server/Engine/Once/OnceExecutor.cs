@@ -5,13 +5,14 @@ namespace Redis.Server.Engine;
 /// <para>
 /// A client that loses its connection or times out cannot know whether its write was committed, and a plain retry could
 /// apply it twice. With a token, every node stores the reply to the first execution in the replicated state, so a retry
-/// through any node gets that reply without executing again, until once-retention has passed.
+/// through any node gets that reply without executing again, until the retention time (the once-retention option) has
+/// passed.
 /// </para>
 /// <para>
 /// The caller first checks <see cref="TryReplyToDuplicate"/>, and runs a new request between <see cref="Begin"/> and
-/// <see cref="End"/>. A token reused for a different request is an error. Transient errors such as MOVED or OOM are not
-/// stored if the request had no effect, so that a retry can succeed. A retry of a command that is still blocked takes
-/// the place of the earlier attempt.
+/// <see cref="End"/>. A token reused for a different request is an error. If a request fails with a transient error
+/// such as MOVED or OOM and had no effect, its reply is not stored, so that a retry can succeed. A retry of a command
+/// that is still blocked takes the place of the earlier attempt.
 /// </para>
 /// </remarks>
 internal sealed class OnceExecutor(CommandContext context)
@@ -37,8 +38,8 @@ internal sealed class OnceExecutor(CommandContext context)
     public bool IsRecording => _clientReply is not null;
 
     /// <summary>
-    /// Replaces the reply from the given offset on with an error for a deterministic bug
-    /// (<see cref="DeterministicFault"/>).
+    /// Called when a command throws because of a bug that occurs on every node (<see cref="DeterministicFault"/>). It
+    /// replaces the command's partial reply, which starts at the given offset, with an error.
     /// </summary>
     public Action<Exception, int>? ReplyInternalError { get; set; }
 
@@ -55,8 +56,9 @@ internal sealed class OnceExecutor(CommandContext context)
     private StoredReplies Replies => context.Databases.StoredReplies;
 
     /// <summary>
-    /// Whether <paramref name="reply"/> is the capture buffer and may be truncated. The limit depends on a node's
-    /// memory use, but always exceeds <see cref="MaxStoredReplyBytes"/>, so all nodes record such a reply as too long.
+    /// Whether <paramref name="reply"/> is the capture buffer and may be truncated. The buffer's limit depends on a
+    /// node's memory use, so one node may truncate a reply that another keeps. The nodes still agree: the limit always
+    /// exceeds <see cref="MaxStoredReplyBytes"/>, so every node records such a reply as too long.
     /// </summary>
     public bool MayTruncate(RespWriter reply) => reply == CapturedReply && context.Version >= GroupVersion.StrictTokens;
 
@@ -72,7 +74,7 @@ internal sealed class OnceExecutor(CommandContext context)
         {
             if (!request.Fingerprint.Matches(known.Fingerprint))
                 context.Reply.Error(Errors.TokenReused);
-            else if (known.Reply.IsEmpty)
+            else if (known.Reply.IsEmpty) // the reply was too long to store
                 context.Reply.Error(TooLong);
             else
                 Send(repeated = known.Reply, known.Version, context.Reply);
@@ -94,21 +96,22 @@ internal sealed class OnceExecutor(CommandContext context)
         return false;
     }
 
-    /// <summary>Starts capturing the reply of a request.</summary>
+    /// <summary>Starts capturing the reply of a request, in the given RESP version.</summary>
     public void Begin(int version)
     {
         _clientReply = context.Reply;
         CapturedReply.Version = version;
         CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
         context.Reply = CapturedReply;
-        context.RepliesToScript = true;
+        context.RepliesToScript = true; // like a reply to a script, this reply is built on every node
         _changedKeysAtBegin = context.Databases.ChangedKeys;
         _hasScriptWritten = false;
     }
 
     /// <summary>
     /// Notes that a script ran a command that may have an effect. Counting changed keys is not enough: consumer group
-    /// deliveries and published messages change no key.
+    /// deliveries and published messages change no key. The note takes effect only once all nodes support this rule
+    /// (<c>StrictTokens</c>).
     /// </summary>
     public void OnScriptWrite() => _hasScriptWritten = context.Version >= GroupVersion.StrictTokens;
 
@@ -137,7 +140,7 @@ internal sealed class OnceExecutor(CommandContext context)
             Store(request, CapturedReply.Written);
             Send(CapturedReply.Written, request.Version, reply);
         }
-        else if (!context.Waiting.IsServing)
+        else if (!context.Waiting.IsServing) // blocked for the first time; a command that blocks again has its token
         {
             context.Databases.Blocked.AttachToken(context.Entry, new OnceWaiter(request));
         }

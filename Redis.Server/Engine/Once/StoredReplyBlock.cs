@@ -3,7 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// An append-only block of <see cref="StoredReplies"/> records, with an open-addressing hash index by token.
+/// An append-only block of the replies that <see cref="StoredReplies"/> keeps for retried requests (RAFT.ONCE). An
+/// open-addressing hash index finds a record by its request's idempotency token.
 /// </summary>
 internal sealed class StoredReplyBlock
 {
@@ -20,13 +21,14 @@ internal sealed class StoredReplyBlock
     private const int BytesPerSlot = 40;
     private const int OffsetBits = 16;
 
-    // Each slot holds the upper 48 bits of a token's hash and the record's offset divided by Alignment, plus one. 0
-    // means empty.
+    // The index. A slot's upper 48 bits are those of the token's hash. Its lower 16 bits are (record offset /
+    // Alignment) + 1, so that a slot of 0 means empty.
     private readonly ulong[] _slots;
 
     public StoredReplyBlock(int size)
     {
         Bytes = GC.AllocateUninitializedArray<byte>(size);
+        // An oversized block holds a single record. Its second slot stays empty, which ends a search.
         _slots = new ulong[size > MaxBytes ? 2 : size / BytesPerSlot];
     }
 
@@ -45,7 +47,7 @@ internal sealed class StoredReplyBlock
 
     public ReadOnlyMemory<byte> Records => Bytes.AsMemory(0, Length);
 
-    /// <summary>Returns the space for the next record; empty if the block or its index is full.</summary>
+    /// <summary>Returns the space for the next record; empty if the block is full, or its index 7/8 full.</summary>
     public Span<byte> GetFreeSpan(int length) =>
         Bytes.Length - Length >= length && Count <= _slots.Length / 8 * 7 ? Bytes.AsSpan(Length, length) : default;
 
@@ -62,7 +64,7 @@ internal sealed class StoredReplyBlock
         ExpiresAt = Math.Max(ExpiresAt, expiresAt);
     }
 
-    /// <inheritdoc cref="StoredReplies.ExpireBy"/>
+    /// <summary>Makes every record expire at <paramref name="time"/> at the latest.</summary>
     public void ExpireBy(long time)
     {
         if (ExpiresAt <= time)
@@ -71,6 +73,7 @@ internal sealed class StoredReplyBlock
         for (Span<byte> left = Bytes.AsSpan(0, Length); !left.IsEmpty;)
         {
             StoredReply answer = StoredReplies.ReadFirst(left);
+            // A record begins with its expiry time.
             BinaryPrimitives.WriteInt64LittleEndian(left, Math.Min(answer.ExpiresAt, time));
             left = left[answer.Length..];
         }
@@ -99,7 +102,7 @@ internal sealed class StoredReplyBlock
     }
 
     /// <summary>
-    /// Adds the tokens in the next <paramref name="count"/> index slots to a filter. Returns false when no slots
+    /// Adds the tokens in the next <paramref name="count"/> index slots to a Bloom filter. Returns false when no slots
     /// remain.
     /// </summary>
     public bool AddToFilter(ref int slot, int count, TokenFilter filter)
@@ -118,6 +121,7 @@ internal sealed class StoredReplyBlock
         return slot < _slots.Length;
     }
 
+    /// <summary>The first slot to probe: the upper 32 bits of the hash, scaled to the size of the index.</summary>
     private int HomeSlot(ulong hash) => (int)(((hash >> 32) * (ulong)_slots.Length) >> 32);
 
     private int NextSlot(int slot) => slot + 1 < _slots.Length ? slot + 1 : 0;

@@ -2,7 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The keys with an expiry, earliest first: a 4-ary heap of (time, key index). Each <see cref="KeyEntry"/> stores its
-/// heap position. Ties are broken by key name, so the order is the same on every replica however its heap was built.
+/// heap position plus one as its <c>ExpirySlot</c>, where 0 means no expiry. Ties are broken by key name, so the order
+/// is the same on every replica however its heap was built.
 /// </summary>
 internal sealed class ExpiryHeap
 {
@@ -13,8 +14,8 @@ internal sealed class ExpiryHeap
 
     private struct Item
     {
-        public long At;
-        public int Entry;
+        public long At; // the expiry time
+        public int Entry; // the key's index in the key table
     }
 
     public ExpiryHeap(KeyTable keys) => _keys = keys;
@@ -73,7 +74,10 @@ internal sealed class ExpiryHeap
         return true;
     }
 
-    /// <summary>Updates a heap item after its key moved to another index in the table.</summary>
+    /// <summary>
+    /// Updates a heap item after its key moved to index <paramref name="entry"/> of the key table.
+    /// <paramref name="slot"/> is the key's <c>ExpirySlot</c>.
+    /// </summary>
     public void UpdateKeyIndex(int slot, int entry) => _items[slot - 1].Entry = entry;
 
     /// <summary>Empties the heap. The key table must be cleared with it.</summary>
@@ -83,6 +87,7 @@ internal sealed class ExpiryHeap
         _items = [];
     }
 
+    /// <summary>Places an item at a zero-based heap position, and moves it up or down to restore the order.</summary>
     private void Sift(int slot, Item item)
     {
         int start = slot;

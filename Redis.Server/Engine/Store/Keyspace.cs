@@ -3,10 +3,11 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The keys of one database, as a deterministic state machine whose time is <see cref="Databases.Now"/>. Reads never
-/// change replicated state: an expired key appears absent, but stays until a log entry removes it. Every modification
-/// goes through <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>,
-/// <see cref="Remove"/> or an expiry method, so that a snapshot in progress can save the old value first.
+/// The keys of one database, as a deterministic state machine whose time is cluster time (<see cref="Databases.Now"/>,
+/// the leader's timestamp in the current log entry). Reads never change replicated state: an expired key appears
+/// absent, but stays until a log entry removes it. Every modification goes through
+/// <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>, <see cref="Remove"/> or an
+/// expiry method, so that a snapshot in progress can save the old value first.
 /// </summary>
 internal sealed class Keyspace
 {
@@ -30,7 +31,7 @@ internal sealed class Keyspace
     /// <summary>The database number, as used by SELECT.</summary>
     public int Number { get; }
 
-    /// <summary>The index of this database in <see cref="Databases.Used"/>.</summary>
+    /// <summary>The index of this database in the list of databases in use (<see cref="Databases.Used"/>).</summary>
     public int Position { get; set; }
 
     /// <summary>The number of keys, including expired ones that are not yet removed (DBSIZE).</summary>
@@ -176,8 +177,8 @@ internal sealed class Keyspace
         Store(index, value);
         if (value.Object == null)
             return;
-        if (isNew)
         // As in Redis, only a new key wakes blocked clients.
+        if (isNew)
         {
             _databases.Blocked.SignalKeyAsReady(Number, key);
         }
@@ -195,8 +196,8 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// Removes a key. Returns false if it is absent or expired; an expired key is still removed, but counts and is
-    /// notified as an expiry.
+    /// Removes a key. Returns false if it is absent or expired; an expired key is still removed, but statistics and
+    /// notifications report it as expired, not deleted.
     /// </summary>
     /// <param name="key">The key's name.</param>
     /// <param name="isLazy">Whether a large value counts as freed in the background (UNLINK).</param>
@@ -379,7 +380,10 @@ internal sealed class Keyspace
         return isChanged;
     }
 
-    /// <summary>Notifies that a key's whole value was replaced, unless <paramref name="before"/> is none.</summary>
+    /// <summary>
+    /// Notifies that a key's whole value was replaced. Does nothing if the key did not exist (<paramref name="before"/>
+    /// is None).
+    /// </summary>
     public void NotifyReplaced(ReadOnlySpan<byte> key, RedisType before, RedisType after)
     {
         if (before == RedisType.None)
@@ -420,7 +424,7 @@ internal sealed class Keyspace
             (_watched ??= new WatchTable(Number)).Add(key, watches);
     }
 
-    /// <summary>See <see cref="Databases.InvalidateWatches"/>.</summary>
+    /// <summary>Marks all watches in this database dirty. See <see cref="Databases.InvalidateWatches"/>.</summary>
     public void InvalidateWatches() => _watched?.Invalidate();
 
     /// <summary>Removes a client's watches in this database. See <see cref="Databases.Unwatch"/>.</summary>
@@ -455,6 +459,8 @@ internal sealed class Keyspace
     {
         const int maxClockSkew = 24 * 60 * 60; // the access time may come from another node's faster clock
         ref KeyEntry entry = ref _keys.Find(key, out _);
+        // Access times have 24 bits and wrap around. A time slightly in the future gives a huge difference, which is
+        // reported as 0.
         int idle = Unsafe.IsNullRef(ref entry) ? 0 : (Databases.ToAccessSeconds(now) - entry.AccessSeconds) & 0xFFFFFF;
         return idle > 0xFFFFFF - maxClockSkew ? 0 : idle;
     }
@@ -484,7 +490,10 @@ internal sealed class Keyspace
     /// <summary>Defragments about <paramref name="bytes"/> of records.</summary>
     public void Defragment(int bytes) => _keys.Defragment(bytes);
 
-    /// <summary>The first phase of finishing a log entry (<see cref="KeyTable.RepackModified"/>).</summary>
+    /// <summary>
+    /// The first phase of finishing a log entry: packs the small values that the entry modified back into their compact
+    /// form.
+    /// </summary>
     public void RepackModified() => _keys.RepackModified();
 
     /// <summary>The second phase of finishing a log entry. It invalidates the values that were looked up.</summary>
@@ -524,7 +533,10 @@ internal sealed class Keyspace
     /// <summary>Ends copy-on-write for the snapshot.</summary>
     public void EndSnapshot() => _snapshot = null;
 
-    /// <summary>Starts copy-on-write for a digest, which adds each key before its first modification.</summary>
+    /// <summary>
+    /// Starts computing a digest (a hash of the data, for comparing replicas). A key that is not hashed yet is added to
+    /// the digest before its first modification.
+    /// </summary>
     public DigestSection BeginDigest(DigestView view) => _digest = new DigestSection(view, Number, _keys, _expiries);
 
     public void EndDigest() => _digest = null;
@@ -604,7 +616,7 @@ internal sealed class Keyspace
             || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value
                 && AreAllFieldsExpired(value));
 
-    // Also sets SawExpiredKey if a field has expired by the leader's wall clock but not yet by cluster time.
+    // Sets SawExpiredKey like IsPast, if the earliest field has expired by the leader's wall clock only.
     private bool AreAllFieldsExpired(RedisObject value)
     {
         _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
@@ -612,7 +624,8 @@ internal sealed class Keyspace
         return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
     }
 
-    // Also sets SawExpiredKey if the time has passed by the leader's wall clock but not yet by cluster time.
+    // Cluster time advances only with log entries, so it can lag behind the leader's wall clock. If the expiry lies
+    // between the two, this sets SawExpiredKey, and the read is repeated after a new entry has advanced cluster time.
     private bool IsPast(long expiry)
     {
         if (expiry < _databases.ExpiryCutoff)

@@ -30,6 +30,7 @@ internal static class ClientDescription
         Traffic traffic = client.Traffic;
         long waiting = client.Output.QueuedBytes;
         long overflow = Math.Max(0, waiting - ReplyBuffer);
+        // InFlight describes an EXEC that awaits its reply. Its count is -1 if there is no such EXEC.
         (int multi, long multiBytes) = transaction.IsOpen
             ? (transaction.Frames.Count, transaction.Bytes) : transaction.InFlight;
         return string.Create(CultureInfo.InvariantCulture,

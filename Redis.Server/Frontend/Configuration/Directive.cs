@@ -15,8 +15,9 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     public IReadOnlyList<string> Arguments => [.. Words.Skip(1)];
 
     /// <summary>
-    /// Returns the arguments in the form that the option expects. For a multi-word option, a single argument may
-    /// contain several words (--bind "127.0.0.1 ::1") or quotes that the shell did not remove (--save '""').
+    /// Returns the arguments in the form that the option expects. If a multi-word option has a single argument, that
+    /// argument is split at spaces (--bind "127.0.0.1 ::1"). No argument, or a literal pair of quotes (--save '""'),
+    /// gives one empty string.
     /// </summary>
     public IReadOnlyList<string> ArgumentsFor(Option option) => Words.Count > 2 || !option.Has(OptionFlags.MultiWord)
         ? Arguments : Words.Count == 1 || Words[1] is "\"\"" or "''" ? [""] : Words[1].Split(' ');
@@ -24,7 +25,9 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     /// <summary>Whether the line has unbalanced quotes and therefore could not be split into words.</summary>
     public bool IsUnbalanced => Words.Count == 0;
 
-    /// <summary>The text up to the first character that is not valid in a name. This also handles name=value.</summary>
+    /// <summary>
+    /// The text up to the first character that is not valid in a name. For "name=value" it is "name".
+    /// </summary>
     public string NamePrefix => Text.AsSpan().IndexOfAnyExcept(NameCharacters) is >= 0 and int end ? Text[..end] : Text;
 
     /// <summary>A copy whose text omits the value, for error messages that must not reveal a password.</summary>

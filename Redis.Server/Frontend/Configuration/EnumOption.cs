@@ -1,6 +1,9 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>An option whose value is an enum member, or a combination of flags if it has the MultiWord flag.</summary>
+/// <summary>
+/// A configuration option whose value is an enum member. With <c>OptionFlags.MultiWord</c>, it accepts several names
+/// and combines their bits.
+/// </summary>
 internal sealed class EnumOption<T>(string name, T initial, (string Name, T Value)[] names, OptionFlags flags,
     string summary)
     : Option<T>(name, initial, flags, summary)

@@ -1,8 +1,9 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Interprets loadmodule directives. RedisRaft is built in, so its module arguments are treated as options of this
-/// server. The accepted forms are raft.addr=VALUE, addr=VALUE, raft-addr=VALUE, and a name followed by a value.
+/// Interprets loadmodule directives. This server replaces the RedisRaft module, so the arguments of that module are
+/// treated as options of this server. The accepted forms are raft.addr=VALUE, addr=VALUE, raft-addr=VALUE, and a name
+/// followed by a value.
 /// </summary>
 internal static class LoadModuleDirective
 {
@@ -34,6 +35,7 @@ internal static class LoadModuleDirective
         }
     }
 
+    /// <summary>Finds the option raft.NAME, given NAME, raft.NAME or raft-NAME.</summary>
     private static Option? Find(string name, OptionTable table) =>
         table.Find(name.StartsWith("raft", StringComparison.OrdinalIgnoreCase) && name.Length > Prefix.Length
             ? Prefix + name[Prefix.Length..] : Prefix + name);

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal readonly record struct OutputBufferLimit(long Hard, long Soft, int SoftSeconds)
 {
-    // The capacity of an output queue, less a margin. It applies even if the hard limit is higher or disabled.
+    // A client's output queue cannot hold much more than this, so it also caps a hard limit that is higher or disabled.
     private const long MaxQueueBytes = 1L << 30;
 
     /// <summary>The effective hard limit in bytes.</summary>

@@ -35,7 +35,10 @@ internal sealed class RaftSection(OptionTable table)
     /// </summary>
     public IReadOnlyList<string> Bootstrap => BootstrapName is null ? _bootstrap.Value : [];
 
-    /// <summary>The DNS form of raft.bootstrap; null if the option is empty or lists each node.</summary>
+    /// <summary>
+    /// The value of raft.bootstrap if it is one DNS name for all nodes, with their number; null if the option is empty
+    /// or lists each node.
+    /// </summary>
     public BootstrapDnsName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapDnsName.Parse(only) : null;
 
     private readonly TextOption _clusterName = table.Add(new TextOption(

@@ -19,6 +19,6 @@ internal sealed class SyslogSection(OptionTable table)
     private readonly ChoiceOption _facility = table.Add(new ChoiceOption(
         "syslog-facility", "local0", Facilities, OptionFlags.Immutable, "The facility there."));
 
-    /// <summary>The facility code defined by syslog(3).</summary>
+    /// <summary>The facility code defined by syslog(3): 1 for user, and 16 to 23 for local0 to local7.</summary>
     public int Facility => _facility.Value == "user" ? 1 : 16 + _facility.Value[^1] - '0';
 }

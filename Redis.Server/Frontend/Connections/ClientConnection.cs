@@ -6,7 +6,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// One client connection and its life cycle. Its loop alternates between reading from the <see cref="ClientSocket"/>
-/// and submitting batches through the <see cref="RequestPipeline"/>, while the apply thread sends the replies.
+/// and submitting batches through the <see cref="RequestPipeline"/>, while the apply thread (which runs all commands)
+/// sends the replies.
 /// </summary>
 internal sealed class ClientConnection
 {
@@ -76,10 +77,10 @@ internal sealed class ClientConnection
     /// <summary>Commands queued by MULTI.</summary>
     public TransactionQueue Transaction { get; }
 
-    /// <summary>The commands that the client can call.</summary>
+    /// <summary>The commands that the client can call. A port opened by a server module has its own table.</summary>
     public CommandTable Commands => Session.ModulePort?.Commands ?? _services.Commands;
 
-    /// <summary>Set by ASKING: another group has redirected the client's next request here.</summary>
+    /// <summary>Set by ASKING: another shard group has redirected the client's next request here.</summary>
     public bool IsAsking { get; set; }
 
     /// <summary>
@@ -95,7 +96,10 @@ internal sealed class ClientConnection
     /// </summary>
     public bool IsPaused => Pipeline.IsPaused;
 
-    /// <summary>Whether the timeout option may disconnect the client for being idle.</summary>
+    /// <summary>
+    /// Whether the timeout option may disconnect the client for being idle. A client that waits for the server is
+    /// exempt, but not one whose requests are held back because it does not read its replies.
+    /// </summary>
     public bool MayTimeOut =>
         (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsPaused && _peer is null
             && _replica is null;
@@ -115,7 +119,8 @@ internal sealed class ClientConnection
 
     /// <summary>The bytes received and not yet run, and the free space after them.</summary>
     public (int Used, int Free) QueryBuffer =>
-        (_socket.Length + ApplySide.RequestBytes, Math.Max(0, _socket.Capacity - _socket.Length - ApplySide.RequestBytes));
+        (_socket.Length + ApplySide.RequestBytes,
+            Math.Max(0, _socket.Capacity - _socket.Length - ApplySide.RequestBytes));
 
     /// <summary>The memory that the client uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
     public long MemoryBytes => BaseBytes + _socket.Capacity + Output.Capacity + Transaction.Bytes +
@@ -146,6 +151,7 @@ internal sealed class ClientConnection
         }
         finally
         {
+            // Only an orderly close (_closing) still sends the outstanding replies.
             Requests.DropsReplies |= !_closing;
             OnInputEnded();
             Unwatch();
@@ -277,6 +283,7 @@ internal sealed class ClientConnection
         {
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
             bool needsInput = Pipeline.SubmitBatch();
+            // A connection beyond maxclients is closed unless its first input was the handshake of another node.
             _closing |= needsInput && _isOverLimit && _peer is null;
             if (IsEnding)
             {
@@ -312,7 +319,8 @@ internal sealed class ClientConnection
 
             if (needsInput
                 && (Requests.HasInputEnded
-                    || !_socket.TryAppendReceived(await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
+                    || !_socket.TryAppendReceived(
+                        await _socket.ReceiveAsync(Pipeline.NeededBytes).ConfigureAwait(false))))
             {
                 OnInputEnded();
                 _closing = true;

@@ -4,8 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A web page can make a browser send an HTTP request, with commands in its body, to a local server. As in Redis, a
-/// line that starts with POST or Host: closes the connection before the body is parsed.
+/// Defends against cross-protocol scripting. A web page can make a browser send an HTTP request, with commands in its
+/// body, to a local server. As in Redis, a line that starts with POST or Host: closes the connection before the body is
+/// parsed.
 /// </summary>
 internal sealed class CrossProtocolScripting(ILogger logger)
 {

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// Replaces the whole dataset with an RDB file that arrives in log entries: a full sync from an upstream Redis, or a
 /// backup. The file is loaded into separate databases, and a single entry swaps them in, so readers never see a partial
 /// dataset. Clients cannot write during the load, or while the cluster replicates from an upstream server, because
-/// their writes would be lost. Apply thread only, except where a method or property is documented otherwise.
+/// their writes would be lost. Apply thread only, unless marked thread-safe.
 /// </summary>
 internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, IWriteGuard
 {
@@ -42,7 +42,9 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
         Copy = null;
     }
 
-    /// <summary>Swaps in a complete file. Returns null, or the reason why the current data was kept.</summary>
+    /// <summary>
+    /// Swaps in a complete file. Returns null on success, otherwise the reason why the current data was kept.
+    /// </summary>
     public string? Adopt(IncomingCopy copy)
     {
         if (copy.Complete() is { } refusal)
@@ -69,14 +71,15 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     void ISnapshotPart.Restore(RdbExtras extras) => DropCopy();
 }
 
+/// <summary>Gives each <see cref="CommandContext"/> one <see cref="DataReplacement"/>, created on first use.</summary>
 internal static class DataReplacementParts
 {
     extension(CommandContext context)
     {
-        public DataReplacement Replacement => context.Parts.Get(static own =>
+        public DataReplacement Replacement => context.Parts.Get(static owner =>
         {
-            DataReplacement replacement = new(own);
-            own.WriteGuard = replacement;
+            DataReplacement replacement = new(owner);
+            owner.WriteGuard = replacement;
             return replacement;
         });
     }

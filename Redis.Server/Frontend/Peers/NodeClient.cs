@@ -37,7 +37,9 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
         }
     }
 
-    /// <summary>Verifies by a handshake that a node is at an address, and closes the connection.</summary>
+    /// <summary>
+    /// Verifies by a handshake that the node with the given id listens at an address, and closes the connection.
+    /// </summary>
     /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
     /// <exception cref="IOException">The node is not at that address; the message says why.</exception>
     public async Task VerifyPeerAsync(Func<PeerIdentity> self, int nodeId, string address,

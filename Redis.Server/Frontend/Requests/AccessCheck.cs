@@ -6,8 +6,8 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 
     /// <summary>
-    /// Adds the ACL rules of a restricted user to a payload. This is for commands such as scripts, whose permissions
-    /// every node checks while they run.
+    /// Adds a restricted user's ACL rules to a log entry's payload. Every node needs them to check the commands that a
+    /// script, for example, calls while it runs.
     /// </summary>
     public static ReadOnlyMemory<byte> WithCallerRights(ClientConnection client, ReadOnlyMemory<byte> payload)
     {
@@ -17,8 +17,8 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     }
 
     /// <summary>
-    /// Returns the denial, or default if the command is allowed. A client that has logged in with the credentials of
-    /// nodes has the nodes' permissions in addition to its user's.
+    /// Returns the denial, or default if the command is allowed. A client that has logged in as a cluster node also has
+    /// a <c>PeerUser</c>. Its command is denied only if both users lack the permission.
     /// </summary>
     public AclDenial Check(Command command, CommandArgs args) =>
         client.Session.User.Rights.Check(command, args) is { IsDenied: true } denial

@@ -5,15 +5,18 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Lets all nodes agree on what a running script cannot decide deterministically: whether it may continue, and the
-/// replies of node-local commands. The leader proposes each answer as an entry.
+/// Lets all nodes agree on what a running Lua script cannot decide deterministically: whether it may continue, and what
+/// a node-local command replies. Every node runs the script and pauses at each such question. The leader proposes its
+/// own answer as a log entry, and all nodes use that answer.
 /// </summary>
 /// <remarks>
 /// The answer's entry comes after the script's entry in the log, so it cannot be applied before the script ends. The
-/// answer is therefore taken as soon as it is committed, while the apply thread waits in the middle of the script.
+/// answer is therefore read as soon as it is committed, while the apply thread waits in the middle of the script. A
+/// question is identified by the index of the script's entry and its number within the script.
 /// </remarks>
 internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost host)
 {
+    // In milliseconds.
     private const int WaitInterval = 10;
     private const int ProposeInterval = 500;
 
@@ -57,7 +60,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost ho
 
     private Answer Await(long entry, int number, byte[] reply)
     {
-        long proposedAt = long.MinValue / 2;
+        long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
         bool isLifted = false;
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
@@ -65,10 +68,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost ho
             long now = Platform.TickCount;
             if (now - proposedAt >= ProposeInterval)
             {
+                // Raft delivers only a limited amount of committed entries ahead of the apply thread. An overdue answer
+                // may lie beyond that limit, so lift the limit until the answer arrives.
                 if (proposedAt > 0 && !isLifted)
                 {
                     isLifted = true;
-                    host.LiftUnappliedLimit(true); // the answer may be queued after many unapplied entries
+                    host.LiftUnappliedLimit(true);
                 }
 
                 proposedAt = now;
@@ -92,7 +97,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost ho
     }
 
     /// <summary>
-    /// Ends the wait, because a snapshot is about to replace the state or the node stops. Thread-safe.
+    /// Abandons the waiting script, because a snapshot is about to replace the state or the node stops. Thread-safe.
     /// </summary>
     public void Abandon()
     {

@@ -4,7 +4,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect as soon as they are parsed, because they decide what the
-/// requests pipelined after them mean.
+/// requests pipelined after them mean. To "stage" a request is to add it, or its ready reply, to the connection's next
+/// batch for the apply thread.
 /// </summary>
 internal static class TransactionControl
 {
@@ -76,6 +77,7 @@ internal static class TransactionControl
     /// </summary>
     public static void RefuseExec(ClientConnection client, ReadOnlySpan<byte> error)
     {
+        // Strip the leading '-' and the trailing CR LF.
         string reason = Encoding.Latin1.GetString(error[1..^2]);
         reason = reason.StartsWith("ERR ", StringComparison.Ordinal) ? reason[4..] : reason;
         client.Pipeline.StageEndOfWatch(RequestKind.Reply, Exec,
@@ -100,7 +102,7 @@ internal static class TransactionControl
 
         (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
         client.Pipeline.Stage(RequestKind.Read, command, frame);
-        client.Pipeline.DrainAfterThis(); // a pipelined EXEC depends on its result
+        client.Pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
     }
 
     private static void StageDiscard(ClientConnection client, TransactionQueue queue)
@@ -165,12 +167,15 @@ internal static class TransactionControl
         }
         else
         {
+            // Local commands, such as AUTH or CLIENT UNBLOCK, are those that only the client's own node runs.
             if (queue.HasLocal)
                 UnblockEntry.RewriteQueued(client.Services, queue);
 
             ReadOnlyMemory<byte> payload = TransactionPayload.Build(
                 [.. queue.Frames.Select(queued => RedactForLog(client, queued.Command, queued.Frame))],
                 conditions.Span);
+            // Wrap the payload in the headers that it needs: the idempotency token (RAFT.ONCE), the caller's ACL rules,
+            // and this node's script and memory limits.
             payload = queue.Token is { } token
                 ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
             payload = queue.NeedsCallerRights ? AccessCheck.WithCallerRights(client, payload) : payload;

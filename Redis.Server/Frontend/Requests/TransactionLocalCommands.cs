@@ -7,8 +7,8 @@ namespace Redis.Server.Frontend;
 internal readonly record struct QueuedLocalCommand(int Position, Command Command, byte[] Frame);
 
 /// <summary>
-/// The local commands of a transaction. They may contain passwords, so the log has redacted copies, and only the
-/// client's own node keeps and runs the originals.
+/// The commands of a MULTI transaction that run only on the client's own node. They may contain passwords, so the log
+/// has redacted copies, and only that node keeps and runs the originals.
 /// </summary>
 internal sealed class TransactionLocalCommands(IReadOnlyList<QueuedLocalCommand> commands)
 {

@@ -3,10 +3,13 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Who waits for an entry or a read index: a client's request, or a callback of the server's own.</summary>
-/// <param name="Stream">The client; null for a callback.</param>
+/// <summary>
+/// Identifies what waits for a proposed entry or a read index: a client's request, or an internal callback.
+/// </summary>
+/// <param name="Stream">The queue of the client's unanswered requests; null for a callback.</param>
 /// <param name="Number">
-/// The sequence number, within the client's connection, of the write or of the last request of a batch with reads.
+/// The request's sequence number within its connection. Pipelined reads share one read index; for them it is the number
+/// of the last request in the batch.
 /// </param>
 /// <param name="Done">Receives the outcome on the apply thread.</param>
 /// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>
@@ -16,12 +19,13 @@ internal readonly record struct Proposer(
     bool IsRead = false)
 {
     /// <summary>
-    /// The client's write. The stream reuses request objects, but not before Raft has reported the outcome.
+    /// The client's write request. It is valid until Raft has reported the outcome; after that the object is reused.
     /// </summary>
     public ClientRequest? Request => Stream?[Number];
 
     /// <summary>
-    /// The watched keys that the leader has to check, because they are not included in the log entry.
+    /// For an EXEC whose log entry does not include the client's WATCH keys: those keys, which the leader has to check
+    /// instead. Otherwise null.
     /// </summary>
     public WatchSet? UncarriedWatches => Request is { CarriesWatches: false } request ? request.Watches : null;
 }
@@ -50,9 +54,9 @@ internal enum WorkKind : byte
     Run,
 }
 
-/// <summary>An item of the apply loop's queue.</summary>
+/// <summary>An item in the queue of the apply loop, the single thread that runs all commands.</summary>
 /// <param name="Kind">What to do.</param>
-/// <param name="Stream">The client, if it is connected to this node.</param>
+/// <param name="Stream">The client's unanswered requests, if it is connected to this node.</param>
 /// <param name="Number">The sequence number of the client's request, or of the last request of a batch.</param>
 /// <param name="Entry">The entry to apply. For <see cref="WorkKind.Resolve"/>, its payload is the reply.</param>
 /// <param name="Action">Runs after the entry, or alone.</param>

@@ -17,6 +17,8 @@ internal sealed class HotKeyTracker
     private readonly Environment.ProcessCpuUsage _usedBefore = Environment.CpuUsage;
     private Environment.ProcessCpuUsage _used;
     private TimeSpan _duration;
+
+    // The total cost of all commands, of those in the selected slots, and of the sampled ones among the latter.
     private Costs _all;
     private Costs _selected;
     private Costs _sampled;
@@ -63,7 +65,7 @@ internal sealed class HotKeyTracker
         }
 
         _selected.Add(nanoseconds, bytes);
-        if (_options.Ratio > 1 && Random.Shared.NextInt64(_options.Ratio) > 0)
+        if (_options.Ratio > 1 && Random.Shared.NextInt64(_options.Ratio) > 0) // samples one command in Ratio
             return;
         _sampled.Add(nanoseconds, bytes);
         foreach (KeyPosition key in _keys)

@@ -31,6 +31,8 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
     {
         long now = Platform.UtcNow.ToUnixTimeSeconds();
         Statistics = (Statistics.Count + 1, Math.Max(Statistics.Longest, microseconds), Statistics.Sum + microseconds);
+        // Some commands arrive here without the name as the client spelled it. Guess its case from the client's MULTI
+        // or EXEC. An internal log command (one with a Form) is shown as the client command that it stands for.
         bool isLowerCase = client is { SentLowerCaseMultiExec: true };
         IReadOnlyList<byte[]> words = command.Form is { } form
             ? [.. NamesOf(form.ClientCommand, isLowerCase || client is null), .. form.Arguments(args)]
@@ -44,6 +46,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
 
     public void Clear() => _entries.Clear();
 
+    /// <summary>Splits a full name such as "config|set" into its words.</summary>
     private static IEnumerable<byte[]> NamesOf(Command command, bool isLowerCase) =>
         Encoding.ASCII.GetString(command.FullNameIn(isLowerCase)).Split('|').Select(Encoding.ASCII.GetBytes);
 

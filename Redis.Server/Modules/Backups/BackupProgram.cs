@@ -3,8 +3,9 @@ using System.Diagnostics;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Stores files through an operator's program, which implements four verbs: "put NAME" reads a file from standard
-/// input, "get NAME" writes it to standard output, "list" prints the names, and "delete NAME".
+/// A backup store that runs an external program supplied by the operator. The program implements four verbs: "put NAME"
+/// reads a file from standard input, "get NAME" writes it to standard output, "list" prints the names, and "delete
+/// NAME".
 /// </summary>
 /// <param name="program">The program's path.</param>
 /// <param name="timeout">How long it may run without reading, writing or exiting.</param>
@@ -33,9 +34,10 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)
     {
-        // If this process is killed, the program sees the end of its input and stores a truncated file. For a backup,
-        // an empty marker file that exists during the upload reveals this. Files of the log archive need no marker,
-        // because the archiver uploads again whatever it has not verified.
+        // If the server is killed during an upload, the program sees the end of its input and stores a truncated file.
+        // So an empty marker file exists while a backup is uploaded, and a leftover marker tells readers to verify that
+        // backup. Archived log segments need no marker, because the archiver uploads again whatever it has not
+        // verified.
         string? marker = BackupName.IsBackup(name) ? name + BackupName.Unfinished : null;
         if (marker is not null)
             Send(marker, _ => { });
@@ -47,6 +49,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         }
         catch
         {
+            // Keep the marker unless the bad file is known to be gone.
             if ((TryDelete(name) || IsAbsent(name)) && marker is not null)
                 TryDelete(marker);
 
@@ -63,6 +66,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         stream.CopyTo(Stream.Null, ChunkSize); // let the program finish and report its exit code
     });
 
+    /// <summary>Reads only the beginning of a file, and then kills the program.</summary>
     public void ReadStart(string name, Action<Stream> read)
     {
         try
@@ -135,6 +139,10 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         }
     }
 
+    /// <summary>
+    /// Runs the program once. <paramref name="communicate"/> exchanges data with it, and calls the action that it is
+    /// given after each transfer, which resets the timeout.
+    /// </summary>
     private void Run(string verb, string name, Action<Process, Action> communicate)
     {
         string commandLine = $"{Path.GetFileName(program)} {verb} {name}".TrimEnd();

@@ -24,6 +24,7 @@ internal static class HashCounters
             value = old.IsInteger ? old.Integer : value;
         }
         long sum = unchecked(value + increment);
+        // The addition overflowed if the sum's sign differs from the signs of both operands.
         if (((value ^ sum) & (increment ^ sum)) < 0)
         {
             context.Reply.Error(Errors.Overflow);

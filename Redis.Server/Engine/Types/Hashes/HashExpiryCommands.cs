@@ -2,13 +2,14 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// HEXPIRE, HTTL and the other commands of Redis 7.4 for the expiry of individual hash fields. Fields expire by cluster
-/// time, which log entries carry, so that all replicas agree.
+/// time (the leader's timestamp in each log entry), so that all replicas agree.
 /// </summary>
 internal static class HashExpiryCommands
 {
     /// <summary>The latest time a field may expire, in milliseconds (Redis's HFE_MAX_ABS_TIME_MSEC).</summary>
     public const long MaxExpiryTime = 0xFFFF_FFFF_FFFE >> 2;
 
+    // The reply codes for each field, as Redis defines them.
     private const long NoField = -2;
     private const long NoExpiry = -1;
     private const long ConditionNotMet = 0;
@@ -87,6 +88,10 @@ internal static class HashExpiryCommands
             HashAccess.OnFieldsChanged(context, args[1], hash!, "hpersist"u8);
     }
 
+    /// <summary>
+    /// Sets expiry times. The time argument counts units of <paramref name="unit"/> milliseconds since
+    /// <paramref name="from"/>, which is the current time, or 0 for a Unix timestamp.
+    /// </summary>
     private static void Expire(CommandContext context, CommandArgs args, long from, long unit)
     {
         if (!HashAccess.TryWrite(context, args, out HashValue? hash)
@@ -96,7 +101,7 @@ internal static class HashExpiryCommands
         }
 
         Condition condition = ConditionOf(args);
-        int fields = condition == Condition.None ? 3 : 4;
+        int fields = condition == Condition.None ? 3 : 4; // the position of the FIELDS keyword
         if (!TryFields(context, args, fields, "ERR Parameter `numFields` should be greater than 0"u8))
             return;
         bool isSet = false, isDeleted = false;
@@ -141,6 +146,10 @@ internal static class HashExpiryCommands
         return Updated;
     }
 
+    /// <summary>
+    /// Replies with each field's expiry, in units of <paramref name="unit"/> milliseconds since
+    /// <paramref name="from"/>, rounded up.
+    /// </summary>
     private static void ReplyTimes(CommandContext context, CommandArgs args, long from, long unit)
     {
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash)

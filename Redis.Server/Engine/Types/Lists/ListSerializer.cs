@@ -1,6 +1,10 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Serializes lists as RDB, as commands and into a digest.</summary>
+/// <summary>Serializes a list in the RDB format, as the RPUSH commands that rebuild it, or into a digest.</summary>
+/// <remarks>
+/// A long list is written incrementally: each step of a returned enumerable writes one piece, and the yielded value
+/// means nothing. A null result means that the list has been written in full.
+/// </remarks>
 internal sealed class ListSerializer : ValueSerializer<QuickList>
 {
     public static ListSerializer Instance { get; } = new();
@@ -12,10 +16,10 @@ internal sealed class ListSerializer : ValueSerializer<QuickList>
     protected override IEnumerable<bool>? Write(QuickList value, RdbDialect dialect, RdbOutput output)
     {
         output.Length((ulong)value.NodeCount);
-        if (value.Head is not { Next: null } only)
+        if (value.Head is not { Next: null } onlyNode)
             return WriteNodes(value, output);
 
-        WriteNode(only, output);
+        WriteNode(onlyNode, output);
         return null;
     }
 
@@ -42,6 +46,7 @@ internal sealed class ListSerializer : ValueSerializer<QuickList>
 
     private static void WriteNode(QuickListNode node, RdbOutput output)
     {
+        // A plain node holds one large element, which is written without a listpack around it.
         output.Length((ulong)(node.IsPlain ? RdbFormat.QuickListPlain : RdbFormat.QuickListPacked));
         if (node.IsPlain)
             output.Element(node.Pack[node.Pack.First]);

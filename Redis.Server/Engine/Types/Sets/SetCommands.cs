@@ -69,7 +69,8 @@ internal static class SetCommands
     {
         if (!context.TryWrite(args[1], out SetValue? set))
             return;
-        // The number of new members affects the encoding. Older nodes ignore it, so pass 0 until all are upgraded.
+        // The number of new members affects the encoding. Older releases ignore that number, and all nodes must choose
+        // the same encoding, so pass 0 until all nodes are upgraded.
         int members = context.Version >= GroupVersion.PresizedSets ? args.Count - 2 : 0;
         set?.PrepareForInsert(members, context.Options);
         if (set == null)

@@ -34,7 +34,7 @@ internal static class SortedSetAdd
 
     private static void Add(CommandContext context, CommandArgs args, Options options)
     {
-        int first = 2;
+        int first = 2; // the position of the first score, after the options
         while (first < args.Count && TryOption(args, first, ref options))
             first++;
         if (!TryValidateOptions(context, options, args.Count - first) || !TryValidateScores(context, args, first)
@@ -127,13 +127,13 @@ internal static class SortedSetAdd
     private static bool TryValidateOptions(CommandContext context, Options options, int arguments)
     {
         const Options Either = Options.OnlyNew | Options.OnlyExisting;
-        Options bounds = options & (Options.OnlyNew | Options.OnlyGreater | Options.OnlyLess);
+        Options exclusive = options & (Options.OnlyNew | Options.OnlyGreater | Options.OnlyLess);
         ReadOnlySpan<byte> error = default;
         if (arguments % 2 != 0 || arguments == 0)
             error = Errors.Syntax;
         else if ((options & Either) == Either)
             error = "ERR XX and NX options at the same time are not compatible"u8;
-        else if (int.PopCount((int)bounds) > 1)
+        else if (int.PopCount((int)exclusive) > 1)
             error = "ERR GT, LT, and/or NX options at the same time are not compatible"u8;
         else if (options.HasFlag(Options.Increment) && arguments > 2)
             error = "ERR INCR option supports a single increment-element pair"u8;

@@ -18,7 +18,7 @@ internal sealed class StreamProducers
     private readonly MemoryCounter _memory;
     private readonly IdTable<IdempotencyRecord> _records;
 
-    // An index by producer, built lazily so that a snapshot's copy does not need one.
+    // An index of _records by producer name. It is built on first use, so a copy made for a snapshot never builds it.
     private Dict<Producer>? _producers;
     private long _bytes;
 
@@ -173,6 +173,7 @@ internal sealed class StreamProducers
         ref Producer producer = ref Producers.Find(evicted.Producer);
         producer.Order.Dequeue();
         int index = producer.Entries.IndexOf(evicted.Id);
+        // Keep the mapping if the same idempotency id now refers to a newer entry.
         if (index >= 0 && producer.Entries.ValueAt(index) == _records.IdAt(place))
             producer.Entries.RemoveAt(index);
         if (producer.Order.Count == 0)
@@ -192,5 +193,6 @@ internal sealed class StreamProducers
     /// <param name="Id">The idempotency id.</param>
     internal readonly record struct IdempotencyRecord(byte[] Producer, byte[] Id);
 
+    /// <summary>One producer's stream entries: by idempotency id, and oldest first.</summary>
     private readonly record struct Producer(Dict<StreamId> Entries, Queue<StreamId> Order);
 }

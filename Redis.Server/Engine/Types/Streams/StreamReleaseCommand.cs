@@ -124,10 +124,10 @@ internal static class StreamReleaseCommand
     private struct Options
     {
         public Reason Reason;
-        public int First;
-        public int Count;
-        public bool AddsPending;
-        public long? Deliveries;
+        public int First; // the position of the first id among the arguments
+        public int Count; // the number of ids
+        public bool AddsPending; // FORCE
+        public long? Deliveries; // RETRYCOUNT
 
         /// <summary>Returns an entry's delivery count after its release.</summary>
         public readonly long CountAfter(in PendingEntry pending) => Deliveries ?? Reason switch

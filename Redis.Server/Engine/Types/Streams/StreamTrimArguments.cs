@@ -18,8 +18,9 @@ internal struct StreamTrimArguments
     public bool IsSpecified { get; private set; }
 
     /// <summary>
-    /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
-    /// after replying with an error (<paramref name="hasFailed"/>).
+    /// Parses the option at <paramref name="index"/> and advances past it. Returns false if the argument is no trim
+    /// option. Also returns false for an invalid option, after replying with an error and setting
+    /// <paramref name="hasFailed"/>.
     /// </summary>
     public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool hasFailed)
     {
@@ -57,8 +58,9 @@ internal struct StreamTrimArguments
             return false;
         }
 
-        // An upstream Redis master rewrites an approximate trim as an exact one ("="), but leaves LIMIT in the command.
-        // The rewritten threshold already reflects that limit, so LIMIT is accepted and ignored.
+        // An upstream Redis master (the "source" that this cluster replicates from) rewrites an approximate trim as an
+        // exact one ("="), but leaves LIMIT in the command. The rewritten threshold already reflects that limit, so
+        // LIMIT is accepted and ignored.
         bool ignoresLimit = context.IsFromSource && !_isApproximate;
         if (_hasLimit && !_isApproximate && !ignoresLimit)
         {
@@ -66,6 +68,7 @@ internal struct StreamTrimArguments
             return false;
         }
 
+        // 0 means no limit. Only an approximate trim without LIMIT gets the default.
         long limit = ignoresLimit ? 0 : _hasLimit || !_isApproximate ? _limit : DefaultLimit(context.Options);
         rule = (_isById ? StreamTrim.ById(_minId, _isApproximate, limit)
             : StreamTrim.ByLength(_length, _isApproximate, limit)) with
@@ -73,7 +76,9 @@ internal struct StreamTrimArguments
         return true;
     }
 
-    /// <summary>The default limit is a hundred nodes, which keeps one trim short.</summary>
+    /// <summary>
+    /// The default LIMIT: as many entries as 100 of the stream's listpack nodes hold, which keeps one trim short.
+    /// </summary>
     private static long DefaultLimit(DataOptions options) =>
         options.StreamNodeMaxEntries <= 0
             ? 10_000 : Math.Min(options.StreamNodeMaxEntries, MaxDefaultLimit / 100) * 100;

@@ -2,11 +2,15 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Appends to one group's archive on behalf of the leader of one term.</summary>
+/// <summary>
+/// Uploads one Raft group's log entries to the backup store, for point-in-time recovery. Each file (segment) holds a
+/// range of entries. The leader uses one writer for its term.
+/// </summary>
 /// <remarks>
-/// Every file is read back and verified before <see cref="Position"/> advances. If the writer is killed, a truncated
-/// file can therefore hold only entries that the next leader archives again. A small segment is superseded by the next
-/// one, which repeats its entries, so that a quiet cluster does not produce thousands of files a day.
+/// Every file is read back and verified before <see cref="Position"/> advances. So if a crash leaves a truncated file,
+/// the next leader archives that file's entries again. A quiet cluster would produce thousands of tiny files a day. To
+/// avoid that, a small segment stays open after its upload: the next flush uploads it again with the new entries added,
+/// and deletes the earlier, superseded file.
 /// </remarks>
 internal sealed class ArchiveWriter(
     IBackupStore store, string groupId, long term, LogPoint start, CancellationToken stop) : IDisposable

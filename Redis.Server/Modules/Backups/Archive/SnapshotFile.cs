@@ -3,8 +3,8 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>Reads and verifies a node's snapshot, which is an RDB file, without loading its keys.</summary>
 internal static class SnapshotFile
 {
-    /// <summary>Reads the group and the log position from the beginning of a snapshot.</summary>
-    /// <exception cref="InvalidDataException">The file is corrupt, or no node wrote it.</exception>
+    /// <summary>Reads the Raft group's id and the last included log entry from a snapshot's header.</summary>
+    /// <exception cref="InvalidDataException">The file is corrupt, or is an RDB file without Raft metadata.</exception>
     public static (string GroupId, LogPoint Last) ReadPosition(Stream file)
     {
         try

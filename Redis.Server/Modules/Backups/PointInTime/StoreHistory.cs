@@ -1,9 +1,12 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The log archive and the backups in a store, as a source for a replay.</summary>
+/// <summary>
+/// Supplies point-in-time recovery with the files in a backup store. Recovery starts from a base (an archived snapshot
+/// or a full backup), and replays ranges of archived log entries on top of it.
+/// </summary>
 internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) : IHistorySource
 {
-    /// <summary>Two are offered: the newest suitable backup, and a fallback in case the newest is damaged.</summary>
+    /// <summary>The newest suitable backup, and one fallback in case the newest is damaged.</summary>
     private const int BackupsToOffer = 2;
 
     private readonly Dictionary<string, StoredBackup> _backups = [];
@@ -17,6 +20,10 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             return excerpt!;
         }));
 
+    /// <summary>
+    /// Finds a shard group's snapshots and backups that are not later than the target. It uses the file list that
+    /// <see cref="ListRanges"/> fetched.
+    /// </summary>
     public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) =>
         ArchiveName.ParseAll(_names)
             .Where(file => file.IsBase && file.Group == group && target.Includes(file.Last, file.To))
@@ -36,8 +43,9 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             if (!_backups.TryGetValue(name, out StoredBackup? backup))
                 _backups[name] = backup = new StoredBackup(store, name, isMarked: false);
 
-            // Check the manifest first, which is cheap to read. Reading a group's log position may mean downloading the
-            // files of all groups before it.
+            // Check the manifest first, which is cheap to read. Its start time is compared with a minute's tolerance.
+            // The exact log position comes last, because reading it may mean downloading the data of all groups that
+            // precede this group in the backup.
             if (backup.Summary?.Contents is { } contents && contents.Groups.Any(saved => saved.ShortId == group)
                 && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime
                 && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))

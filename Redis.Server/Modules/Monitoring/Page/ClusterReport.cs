@@ -3,7 +3,7 @@ using System.Text.Json.Serialization;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>A member of the group, with its latest report.</summary>
+/// <summary>A member of the Raft group, with the latest monitoring report received from it.</summary>
 /// <param name="Id">The node id.</param>
 /// <param name="Address">Its host:port.</param>
 /// <param name="Role">
@@ -13,7 +13,9 @@ namespace Redis.Server.Modules.Monitoring;
 /// <param name="Age">Seconds since the latest report.</param>
 /// <param name="ClockAhead">Seconds by which its clock is ahead of this node's.</param>
 /// <param name="Latest">The latest report; null if none has arrived yet.</param>
-/// <param name="Lag">The leader's view of it; null for the leader itself, or if there is no leader.</param>
+/// <param name="Lag">
+/// Its replication progress as the leader reports it; null for the leader itself, or if there is no leader.
+/// </param>
 internal sealed record MemberReport(int Id, string Address, string Role, string Trouble, double Age, double ClockAhead,
     NodeReport? Latest, FollowerReport? Lag);
 
@@ -32,16 +34,16 @@ internal sealed record GroupReport(string Id, bool IsOwn, IReadOnlyList<string> 
 /// <summary>A slow command, the node that ran it, and the seconds since it finished.</summary>
 internal sealed record SlowReport(int Node, double Ago, SlowCommand Command);
 
-/// <summary>The data of the cluster page. page.js reads it as JSON.</summary>
+/// <summary>The data of the cluster page, a monitoring dashboard for the browser. page.js reads it as JSON.</summary>
 /// <param name="Asked">The id of the node that serves the page.</param>
 /// <param name="Cluster">The cluster id; empty if this node is not in a cluster.</param>
 /// <param name="Leader">The leader's id, or 0.</param>
-/// <param name="StepLength">Seconds per step of the history.</param>
+/// <param name="StepLength">Seconds that each step (sampling interval) of <c>History</c> covers.</param>
 /// <param name="Warnings">The firing alerts, critical ones first.</param>
 /// <param name="Members">All members, ordered by id.</param>
 /// <param name="Groups">The shard groups.</param>
-/// <param name="Now">The current activity of all nodes together.</param>
-/// <param name="History">Their activity in the last hour, oldest step first.</param>
+/// <param name="Now">The current request rate and latency of all nodes together.</param>
+/// <param name="History">The same figures in the last hour, oldest step first.</param>
 /// <param name="Slow">The latest slow commands, newest first.</param>
 internal sealed record ClusterReport(int Asked, string Cluster, int Leader, double StepLength,
     IReadOnlyList<PageWarning> Warnings, IReadOnlyList<MemberReport> Members, IReadOnlyList<GroupReport> Groups,
@@ -62,6 +64,7 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         MemberReport[] complete =
             [.. members.Select(member => member with { Lag = Array.Find(lags, lag => lag.Id == member.Id) })];
         MemberReport[] reporting = [.. members.Where(member => member.Latest is not null)];
+        // The members' histories and slow commands are merged below, so each member's own copy is emptied.
         return new ClusterReport(asked, cluster, leader, ActivityHistory.StepLength / 1000.0,
             AlertEvaluator.Evaluate(leader, complete),
             [.. complete.Select(member => member with
@@ -72,7 +75,10 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
             [.. reporting.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)]);
     }
 
-    /// <summary>Describes the shard groups. Without sharding, this node's group owns all slots.</summary>
+    /// <summary>
+    /// Describes the shard groups; <paramref name="own"/> is the id of this node's group. Without sharding,
+    /// <paramref name="table"/> is null and that group owns all slots.
+    /// </summary>
     public static IReadOnlyList<GroupReport> GroupsOf(ITopology? table, string own, IReadOnlyList<string> ownNodes) =>
         table is null ? [new GroupReport(own, true, ownNodes, [new SlotReport(0, KeySlot.Count - 1, false)])]
         : [.. table.Groups.Select(group => new GroupReport(group.Id, group.Id == own,
@@ -109,11 +115,13 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
     {
         int length = Math.Min(ActivityHistory.Steps,
             nodes.Select(node => node.Steps.Count + node.Passed).DefaultIfEmpty().Max());
-        return [.. Enumerable.Range(1, length).Reverse().Select(back => Sum(
-            [.. nodes.Where(node => back > node.Passed && back - node.Passed <= node.Steps.Count)
-                .Select(node => node.Steps[^(back - node.Passed)])]))];
+        // stepsAgo is 1 for the newest step. A node contributes only to the steps that its report covers.
+        return [.. Enumerable.Range(1, length).Reverse().Select(stepsAgo => Sum(
+            [.. nodes.Where(node => stepsAgo > node.Passed && stepsAgo - node.Passed <= node.Steps.Count)
+                .Select(node => node.Steps[^(stepsAgo - node.Passed)])]))];
     }
 
+    /// <summary>Converts an age in seconds to a number of history steps.</summary>
     private static int StepsOf(double age) =>
         (int)Math.Min(age * 1000 / ActivityHistory.StepLength, ActivityHistory.Steps);
 
