@@ -50,15 +50,15 @@ public interface IRaftCallbacks
     void Apply(in LogEntry entry);
 
     /// <summary>
-    /// Releases all reads with ids up to <paramref name="readId"/>. They may be answered from the state that results
-    /// from the entries passed to <see cref="Apply"/> so far. A read is released before any entry proposed after it is
-    /// applied.
+    /// Releases all linearizable reads with ids up to <paramref name="readId"/>: the host may answer them from the
+    /// state that results from the entries passed to <see cref="Apply"/> so far. If an entry was proposed after a read
+    /// was requested, the read is released before that entry is applied.
     /// </summary>
     void ReadReady(long readId);
 
     /// <summary>
-    /// Fails all reads that have not been released: this server stepped down, the leader changed or is unknown, or the
-    /// leader sends no entries because this server's disk was wiped.
+    /// Fails all reads that have not been released. This happens when this server steps down, when the leader changes
+    /// or becomes unknown, or when the leader withholds entries because this server's disk was wiped.
     /// </summary>
     void ReadsFailed();
 

@@ -7,8 +7,9 @@ namespace Raft.Storage;
 /// the log's syncs for about 50 ms per 100 MB.
 /// </summary>
 /// <remarks>
-/// The file is kept under a temporary hard link meanwhile. Without that link, killing the process would make the kernel
-/// free the whole file before it closes the sockets, and the other members would be slow to notice that this node is
+/// Call <see cref="Begin"/> before the file is replaced, and <see cref="End"/> afterwards. In between, a temporary hard
+/// link keeps the old file alive. An open handle would do that too, but if the process were killed, the kernel would
+/// free the whole file before closing the sockets. The other members would then be slow to notice that this node is
 /// dead.
 /// </remarks>
 internal sealed class GradualRemoval
@@ -20,7 +21,9 @@ internal sealed class GradualRemoval
 
     private GradualRemoval(string name) => _linkPath = name;
 
-    /// <summary>Creates the temporary hard link to a file that is about to be replaced.</summary>
+    /// <summary>
+    /// Creates a temporary hard link, at the path <paramref name="name"/>, to a file that is about to be replaced.
+    /// </summary>
     /// <returns>Null if the file is small or cannot be linked; it is then freed at once.</returns>
     public static GradualRemoval? Begin(string path, string name)
     {
@@ -37,8 +40,8 @@ internal sealed class GradualRemoval
     }
 
     /// <summary>
-    /// Removes the temporary link. The file is not truncated if it has another link or is open elsewhere, because an
-    /// operator may be copying the snapshot.
+    /// Truncates the file in steps and removes the temporary link. Truncation is skipped if the file has another link
+    /// or is open elsewhere, because an operator may be copying it.
     /// </summary>
     /// <returns>Whether the file was truncated in steps.</returns>
     public bool End()

@@ -10,9 +10,12 @@ namespace Raft.Storage;
 /// A segment is created under a temporary name and synced before it is renamed.
 /// <para>
 /// If a file already has its full size, writing records changes neither its length nor its blocks. Then fdatasync needs
-/// no journal commit and takes half the time. Obsolete segments are therefore recycled. Their stale records are ignored
-/// because they store a different position, and checksums are seeded with a random salt so that a stale payload cannot
-/// be crafted to pass as a record of the new segment.
+/// no journal commit and takes half the time. Obsolete segments are therefore recycled.
+/// </para>
+/// <para>
+/// A recycled file still contains old records. Each record stores its own position in the log, so readers recognize
+/// and ignore the old ones. A client could also have written a value that imitates a record of the new segment. To
+/// defeat that, the checksums in a recycled file are seeded with a random salt.
 /// </para>
 /// <para>
 /// If there is no file to recycle, a new one is filled with zeros. That doubles the bytes written, so at high write
@@ -29,6 +32,8 @@ internal sealed class SegmentFile : IDisposable
     /// <summary>File name suffix of an obsolete segment that is kept for recycling.</summary>
     public const string SpareSuffix = ".spare";
 
+    // The header's fields by offset, little-endian: 0 magic, 8 format version, 12 sequence number, 16 node id, 20
+    // cluster id, 52 salt, 60 CRC-32C of the preceding bytes.
     private const int UsedHeaderSize = 64;
     private const int SaltAt = 52;
     private const int FillChunk = 1024 * 1024;
@@ -51,7 +56,9 @@ internal sealed class SegmentFile : IDisposable
 
     public IDiskFile File { get; }
 
-    /// <summary>The file's length, up to which writes need no more disk space. Used only by the syncer.</summary>
+    /// <summary>
+    /// The file's length. Writes below it need no more disk space. Used only by the code that writes and syncs the log.
+    /// </summary>
     public long Length { get; set; }
 
     /// <summary>Set once the file is known to be damaged (<see cref="SegmentSet.ReportDamage"/>).</summary>
@@ -63,6 +70,8 @@ internal sealed class SegmentFile : IDisposable
     public static bool TryParseName(string logName, string name, out uint sequence)
     {
         sequence = 0;
+
+        // The log's name is followed by a dot and 10 digits.
         return name.Length == logName.Length + 11
             && name.StartsWith(logName, StringComparison.Ordinal)
             && name[logName.Length] == '.'
@@ -90,7 +99,8 @@ internal sealed class SegmentFile : IDisposable
     }
 
     /// <summary>
-    /// Recycles a spare file as a new segment. The rename that made the file a spare must already be durable.
+    /// Recycles an obsolete segment as a new one. Its earlier rename to <see cref="SpareSuffix"/> must already be
+    /// durable.
     /// </summary>
     public static SegmentFile Reuse(DataDirectory directory, RaftLogOptions options, uint sequence, string spare)
     {

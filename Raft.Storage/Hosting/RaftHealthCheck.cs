@@ -4,9 +4,9 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Checks that a node can serve a linearizable read. If it cannot, the result is the registration's
-/// <c>failureStatus</c>; a stopped node is always unhealthy. So the default registration is a readiness check, and one
-/// with <see cref="HealthStatus.Degraded"/> is a liveness check.
+/// Checks that a node can serve a linearizable read. A stopped node is always unhealthy. A running node that cannot
+/// serve the read reports the registration's <c>failureStatus</c>. With the default status, this is a readiness check.
+/// With <see cref="HealthStatus.Degraded"/>, only a stopped node is unhealthy, which makes it a liveness check.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 /// <param name="node">The node to check.</param>
@@ -15,7 +15,7 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
     // Probes usually time out after one second.
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A witness serves no reads.</summary>
+    /// <summary>A witness votes but stores no data, so it cannot be checked with a read.</summary>
     private bool IsWitness => node.Members.Any(member => member.Id == node.NodeId && member.Role == MemberRole.Witness);
 
     /// <inheritdoc/>

@@ -81,8 +81,9 @@ public sealed class RaftHostOptions
     public string? AuthoritiesFile { get; set; }
 
     /// <summary>
-    /// Whether a failure of the node stops the host, whose Run then throws the cause, so that the process can be
-    /// restarted. Otherwise only the log and <see cref="RaftHealthCheck{TResult}"/> report it. Default: true.
+    /// Whether a failure of the node stops the .NET host. The host's Run method then throws the cause, so that the
+    /// process exits and can be restarted. If false, the failure is only logged and reported by
+    /// <see cref="RaftHealthCheck{TResult}"/>. Default: true.
     /// </summary>
     public bool StopsHost { get; set; } = true;
 
@@ -148,7 +149,7 @@ public sealed class RaftHostOptions
         X509Certificate2 certificate = X509Certificate2.CreateFromPemFile(certificateFile, keyFile);
         X509Certificate2Collection chain = [];
         chain.ImportFromPemFile(certificateFile);
-        chain.RemoveAt(0); // the node's own
+        chain.RemoveAt(0); // the first certificate is the node's own, not an intermediate
         return node with
         {
             Certificate = TlsHandshake.PrepareCertificate(certificate),
@@ -161,7 +162,10 @@ public sealed class RaftHostOptions
         IPEndPoint.TryParse(text, out IPEndPoint? endpoint) && endpoint.Port > 0 ? endpoint
             : throw Invalid(nameof(Listen), $"'{text}' is not a network address and port, such as 0.0.0.0:7000");
 
-    /// <summary>Configuration parses "10" as ten days, which is certainly a mistake here.</summary>
+    /// <summary>
+    /// Rejects a duration of a day or more, which is certainly a mistake: configuration binding parses "10" as ten
+    /// days.
+    /// </summary>
     private static TimeSpan? CheckedDuration(TimeSpan? time, string option) =>
         time is null || time < TimeSpan.FromDays(1) ? time
         : throw Invalid(option, $"{time} is a day or more; ten seconds are 00:00:10");

@@ -19,8 +19,8 @@ public static class TlsHandshake
         RunAsync(socket, stream => stream.AuthenticateAsServerAsync(options, cancellation));
 
     /// <summary>
-    /// Records why a certificate validation callback rejects a certificate. The handshake then throws a
-    /// <see cref="CertificateRefusedException"/> with that reason, which <see cref="SslStream"/> does not report.
+    /// Records why a certificate validation callback rejects a certificate, because <see cref="SslStream"/> does not
+    /// report that. The handshake then throws a <see cref="CertificateRefusedException"/> with the reason.
     /// </summary>
     /// <param name="sender">The callback's first argument.</param>
     /// <param name="reason">The reason, for the operator.</param>

@@ -4,14 +4,15 @@ using System.Diagnostics.CodeAnalysis;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The latest applied sequence number of each recent session of each node; a session is one run of a node's process.
-/// This table is replicated state, and belongs in every snapshot. A node that receives a snapshot instead of entries
-/// learns from it which of its proposals took effect, and sends the others again.
+/// Records which proposals have been applied. A proposal is identified by a session (one run of a node's process) and a
+/// sequence number. The table holds the latest applied sequence number of each node's recent sessions. It is replicated
+/// state, and belongs in every snapshot. A node that receives a snapshot instead of entries learns from the table which
+/// of its proposals took effect, and resends the rest.
 /// </summary>
 /// <remarks>
-/// Remembering one session per node is not enough. The network may deliver a proposal of an earlier session after those
-/// of the current one, and session ids have no order. That late proposal would replace the record of the current
-/// session, whose node would then resend writes that were already applied.
+/// Remembering one session per node is not enough. Suppose a node restarts, and a delayed proposal of its old session
+/// is applied after proposals of its new session. Session ids have no order, so the old session would replace the new
+/// one in the table. The node would then resend writes that were already applied.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
 public sealed class AppliedProposals
@@ -28,7 +29,7 @@ public sealed class AppliedProposals
     public bool HasRecords => _sessions.Count > 0;
 
     /// <summary>
-    /// Records an applied entry. Call it for every entry; those without a sequence number are ignored.
+    /// Records an applied entry. Call it for every entry; those without a sequence number (0 or less) are ignored.
     /// </summary>
     public void Add(long session, long sequence)
     {
@@ -39,6 +40,8 @@ public sealed class AppliedProposals
             _sessions.Add(ProposalHeader.NodeOf(session), sessions = []);
 
         int index = IndexOf(sessions, session);
+
+        // Remove the session's previous record. If the session is new and the list is full, evict the oldest.
         if (index >= 0 || sessions.Count == SessionsPerNode)
             sessions.RemoveAt(Math.Max(index, 0));
 
@@ -55,9 +58,8 @@ public sealed class AppliedProposals
         : sessions.Count == SessionsPerNode ? long.MaxValue : 0;
 
     /// <summary>
-    /// Encodes the table: each session and its sequence number, 8 bytes each, little-endian. Release 0.2.0 remembers
-    /// one session per node. When it reads this table it keeps each node's last record, which is the most recently
-    /// applied session, as it expects.
+    /// Encodes the table: each session and its sequence number, 8 bytes each, little-endian. A node's most recently
+    /// applied session comes last. That keeps release 0.2.0 working, which retains only each node's last record.
     /// </summary>
     public byte[] Encode()
     {

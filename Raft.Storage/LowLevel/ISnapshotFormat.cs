@@ -16,20 +16,21 @@ public sealed record SnapshotCapture(Func<Stream, ulong> Write, bool IsConcurren
 /// <summary>
 /// Writes and reads the snapshot file of a state machine. <see cref="SnapshotManager"/> decides when to do so. The file
 /// must hold the last entry, its time, the members and the <see cref="Proposals"/> together with the state, so that no
-/// crash can separate them.
+/// crash can separate them. "Apply loop" below means the serial executor that applies committed entries.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface ISnapshotFormat
 {
-    /// <summary>The size of the log in bytes from which a snapshot is due. Read by any thread.</summary>
+    /// <summary>A snapshot is due when the log reaches this size in bytes. Read by any thread.</summary>
     long MaxLogBytes { get; }
 
     /// <summary>An upper bound for the size of the next snapshot, if one is known. Read by any thread.</summary>
     long MaxSnapshotBytes => long.MaxValue;
 
     /// <summary>
-    /// The ids of the proposals that have been applied to the state. After a snapshot from the leader, they show which
-    /// of this node's pending proposals took effect and which have to be sent again.
+    /// The ids of the proposals that have been applied to the state. A node that installs the leader's snapshot never
+    /// sees the entries in it. It uses these ids to tell which of its pending proposals took effect, and resends the
+    /// rest.
     /// </summary>
     AppliedProposals Proposals { get; }
 
@@ -52,7 +53,9 @@ public interface ISnapshotFormat
     /// <returns>Null if it is intact; otherwise what is wrong. The leader then sends it again.</returns>
     string? Verify(Stream file, SnapshotId id);
 
-    /// <summary>Replaces the state by that of the store's file, at startup or after <see cref="Verify"/>.</summary>
+    /// <summary>
+    /// Loads the store's snapshot file, replacing the state. Called at startup or after <see cref="Verify"/>.
+    /// </summary>
     /// <returns>The metadata in the file.</returns>
     /// <exception cref="StorageException">The file is damaged, or belongs to another cluster.</exception>
     RaftSnapshot Load(SnapshotStore store);

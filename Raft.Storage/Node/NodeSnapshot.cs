@@ -10,9 +10,15 @@ namespace Raft.Storage;
 /// one file, so that no crash can separate them.
 /// </summary>
 /// <remarks>
-/// Little-endian: a magic number (8 bytes), the cluster id (32), the last entry's term, index and time (8 each), the
-/// length of the configuration (4), the configuration, the content, whose kind the magic number's last digit gives
-/// (<see cref="NodeSnapshotContent"/>), and the first 8 bytes of the SHA-256 of all that.
+/// The file holds, in this order and little-endian:
+/// <list type="number">
+/// <item>A magic number (8 bytes). Its last digit says which <see cref="NodeSnapshotContent"/> the file has.</item>
+/// <item>The cluster id (32 bytes).</item>
+/// <item>The last entry's term, index and time (8 bytes each).</item>
+/// <item>The length of the membership configuration (4 bytes), and the configuration.</item>
+/// <item>The content: the node's deduplication tables, if any, and the state machine's bytes.</item>
+/// <item>The first 8 bytes of the SHA-256 of everything before.</item>
+/// </list>
 /// </remarks>
 internal static class NodeSnapshot
 {
@@ -47,8 +53,8 @@ internal static class NodeSnapshot
     /// <param name="file">The file.</param>
     /// <param name="path">Its name, for messages.</param>
     /// <param name="clusterId">The cluster that it must belong to; null for any.</param>
-    /// <param name="state">The content after the metadata.</param>
-    /// <param name="content">What that content consists of.</param>
+    /// <param name="state">A stream over the content, which follows the metadata.</param>
+    /// <param name="content">Which tables precede the state machine's bytes in that stream.</param>
     /// <exception cref="StorageException">The file is damaged, or belongs to another cluster.</exception>
     public static RaftSnapshot Read(
         Stream file, string path, string? clusterId, out Stream state, out NodeSnapshotContent content)
@@ -59,9 +65,11 @@ internal static class NodeSnapshot
         byte[] head = new byte[HeaderSize];
         file.Position = 0;
         file.ReadExactly(head);
-        ulong markOffset = BinaryPrimitives.ReadUInt64LittleEndian(head) - BaseMagic;
-        content = (NodeSnapshotContent)(markOffset >> DigitShift);
-        if (markOffset != (ulong)content << DigitShift || !Enum.IsDefined(content))
+
+        // A valid magic number differs from BaseMagic only in the digit that encodes the content.
+        ulong magicDifference = BinaryPrimitives.ReadUInt64LittleEndian(head) - BaseMagic;
+        content = (NodeSnapshotContent)(magicDifference >> DigitShift);
+        if (magicDifference != (ulong)content << DigitShift || !Enum.IsDefined(content))
             throw new SnapshotDamagedException(path, "is not a snapshot of a RaftNode, or comes from a newer version");
 
         byte[] stored = new byte[ChecksumSize];

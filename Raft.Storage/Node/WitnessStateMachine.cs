@@ -2,7 +2,10 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Replaces the program's state machine on a witness, whose entries have no payload.</summary>
+/// <summary>
+/// The no-op state machine of a witness: a member that votes but stores no data, and receives entries without their
+/// payload.
+/// </summary>
 internal sealed class WitnessStateMachine<TResult> : IStateMachine<TResult>
 {
     public TResult Apply(in LogEntry entry) => default!;

@@ -1,15 +1,16 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// Checks what recovery would read of one segment: its header, and every durable record. It opens its own file handle,
-/// and does not take the consensus lock.
+/// Reads one log segment back from disk for the <see cref="DiskScrubber"/>, to find corruption before a restart needs
+/// the file. It checks the header and every durable record. It opens its own file handle, and does not take the
+/// consensus lock.
 /// </summary>
 internal sealed class SegmentScrub(RaftLog log, SegmentFile segment, IDisk disk, byte[] buffer)
 {
     private readonly long _end = log.DurableBytesOf(segment.Sequence);
     private long _offset;
 
-    /// <summary>Checks the segment, and yields the bytes read after each slice.</summary>
+    /// <summary>Checks the segment one slice at a time, and yields the number of bytes read in each slice.</summary>
     public IEnumerable<long> Run()
     {
         while (_offset < _end && segment.Damage is null && IsInUse)
@@ -17,7 +18,7 @@ internal sealed class SegmentScrub(RaftLog log, SegmentFile segment, IDisk disk,
             long start = _offset;
             FileDamage? damage = FileDamage.Find(disk, segment.File.Path, CheckSlice);
 
-            // A segment that was compacted meanwhile may have been renamed and overwritten.
+            // Ignore damage in a segment that was compacted meanwhile: its file may have been recycled and overwritten.
             if (damage is not null && IsInUse)
                 log.Segments.ReportDamage(segment, damage);
 
@@ -27,12 +28,14 @@ internal sealed class SegmentScrub(RaftLog log, SegmentFile segment, IDisk disk,
 
     private bool IsInUse => segment.Sequence >= log.FirstSegmentInUse;
 
+    /// <summary>Checks the next slice. Returns what is wrong, or null.</summary>
     private string? CheckSlice(IDiskFile file)
     {
         long sliceEnd = Math.Min(_offset + DiskScrubber.SliceBytes, _end);
         if (_offset == 0)
         {
-            // The last, partial page stays cached. Otherwise the log's next write would have to wait for reading it.
+            // Evict the file from the page cache, so that the reads reach the device. Keep the last, partial page: the
+            // log's next write goes there, and would have to wait for the page to be read again.
             file.EvictFromCache(0, _end - (_end % Environment.SystemPageSize));
             if (!IsHeaderIntact(file))
                 return "its header cannot be read";

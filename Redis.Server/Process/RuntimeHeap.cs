@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace Redis.Server;
 
-/// <summary>The heap of this process.</summary>
+/// <summary>Implements <see cref="IManagedHeap"/> with the .NET garbage collector of this process.</summary>
 internal sealed class RuntimeHeap : IManagedHeap
 {
     public TimeSpan Clock => Stopwatch.GetElapsedTime(0);

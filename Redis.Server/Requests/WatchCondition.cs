@@ -3,7 +3,9 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// The watched keys that a follower forwards with a transaction, for the leader's <see cref="LegacyWatchCheck"/>.
+/// The WATCH state that a follower forwards with a transaction. Before appending the transaction, the leader checks
+/// that no entry after <paramref name="AppliedIndex"/> may have changed a watched key (<see cref="LegacyWatchCheck"/>).
+/// Used only while the cluster has members of release 0.2.0.
 /// </summary>
 /// <param name="AppliedIndex">The follower's applied index, up to which the keys are unchanged.</param>
 /// <param name="HasBlockedMoves">
@@ -19,7 +21,11 @@ internal sealed record WatchCondition(long AppliedIndex, bool HasBlockedMoves, W
     /// </summary>
     public static WatchCondition Unmet { get; } = new(AppliedIndex: -1, HasBlockedMoves: false, new WatchSet());
 
-    /// <summary>The encoded length: Applied, Moves, the earliest expiry, and each database with its keys.</summary>
+    /// <summary>
+    /// The encoded length. Layout, with sizes in bytes: applied index (8), <see cref="HasBlockedMoves"/> (1), earliest
+    /// expiry (8), database count (4). Per database: its number (4), whether any key existed (1), key count (4). Per
+    /// key: its length (4) and its bytes.
+    /// </summary>
     public int Length
     {
         get
@@ -55,6 +61,8 @@ internal sealed record WatchCondition(long AppliedIndex, bool HasBlockedMoves, W
         PayloadReader reader = new(bytes, 0);
         (long applied, bool moves, long expiry) = (reader.Long(), reader.Byte() != 0, reader.Long());
         WatchSet watches = new();
+
+        // The argument of Count is the minimum size of an item, for a bounds check.
         int databases = reader.Count(4 + 1 + 4);
         for (int i = 0; i < databases; i++)
         {

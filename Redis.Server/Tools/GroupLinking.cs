@@ -2,7 +2,9 @@ using System.Diagnostics;
 
 namespace Redis.Server.Tools;
 
-/// <summary>Makes separate groups one sharded cluster, with RAFT.SHARDGROUP LINK.</summary>
+/// <summary>
+/// Joins separate Raft groups into one sharded cluster. RAFT.SHARDGROUP LINK tells one group about another.
+/// </summary>
 internal static class GroupLinking
 {
     private static readonly TimeSpan LinkTimeout = TimeSpan.FromSeconds(60);
@@ -24,8 +26,9 @@ internal static class GroupLinking
     }
 
     /// <summary>
-    /// Links the leader's group to another group. LINK fails if the other group has created the link meanwhile, which
-    /// counts as success, or while that group elects a leader, in which case LINK is retried.
+    /// Links the leader's group to another group. LINK can fail for two harmless reasons. If the other group has
+    /// created the link meanwhile, that counts as success. If the other group is electing a leader (CLUSTERDOWN), LINK
+    /// is retried.
     /// </summary>
     private static void Link(LeaderLink leader, MappedGroup other)
     {

@@ -10,15 +10,16 @@ namespace Raft.Storage.LowLevel;
 /// behind.
 /// </param>
 /// <param name="WasRecentlyReady">
-/// Whether the node was ready within about the last request timeout, so that requests sent to it then may still be
-/// waiting for a leader. A balancer keeps such a node through an election, but drops one that stays partitioned.
+/// Whether the node was ready within about the last request timeout. A load balancer uses this to keep a node through a
+/// short election, during which its requests just wait, and to drop a node that stays partitioned.
 /// </param>
 [Experimental(LowLevelApi.Id)]
 public readonly record struct NodeReadiness(RaftRole? Role, string? NotReadyReason, bool WasRecentlyReady);
 
 /// <summary>
-/// Decides a node's <see cref="NodeReadiness"/>. A node is ready if it is not waiting for a promotion, has loaded its
-/// data, reaches the leader, and has caught up since the last setback: a change of leader, or a request that timed out.
+/// Decides a node's <see cref="NodeReadiness"/>. A node is ready if it is not waiting to be promoted to voter, has
+/// loaded its data, reaches the leader, and has caught up since the last setback. A "setback" is a change of role, term
+/// or leader, or a request that timed out.
 /// </summary>
 internal sealed class ReadinessMonitor
 {
@@ -27,8 +28,7 @@ internal sealed class ReadinessMonitor
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IntervalWhenReady = TimeSpan.FromSeconds(1);
 
-    // A catch-up that takes longer does not count: the node has a backlog, and more entries may have been committed in
-    // the meantime.
+    // A slower catch-up does not make the node ready, because many more entries may have been committed meanwhile.
     private static readonly TimeSpan MaxCatchUpTime = TimeSpan.FromSeconds(1);
 
     private readonly MembershipContext _context;
@@ -49,6 +49,9 @@ internal sealed class ReadinessMonitor
         };
     }
 
+    /// <summary>
+    /// The number of setbacks so far. The node is caught up while this equals <see cref="_setbacksWhenCaughtUp"/>.
+    /// </summary>
     private long Setbacks => Volatile.Read(ref _stateChanges) + _context.Replica.Timeouts;
 
     private bool WasRecentlyReady => Volatile.Read(ref _readyAt)
@@ -70,8 +73,8 @@ internal sealed class ReadinessMonitor
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
             MembershipPhase.Joining => "joining",
 
-            // Health probes tolerate a long "loading" only at startup. Docker Swarm kills a task that keeps reporting
-            // it later, so a later snapshot load is reported as "behind".
+            // Health probes tolerate a long "loading" only at startup; later, Docker Swarm would kill the task. So a
+            // later snapshot load is reported as "behind", once the node no longer counts as recently ready.
             MembershipPhase.Loading => _hasLoaded && !WasRecentlyReady ? "behind" : "loading",
             _ when state.Leader == 0 => "electing",
             _ when !_formation.IsComplete => "joining",
@@ -110,6 +113,10 @@ internal sealed class ReadinessMonitor
         }
     }
 
+    /// <summary>
+    /// Waits until this node has applied the leader's commit index. Returns false if that fails or is too slow, or if
+    /// the node still awaits its promotion.
+    /// </summary>
     private async Task<bool> TryCatchUpAsync(CancellationToken stopping)
     {
         if (_context.Configuration.Find(_context.NodeId) is not { } self || !self.HasIntendedRole())

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The commands that a selector allows.</summary>
+/// <summary>The commands that an ACL selector (one set of a user's permissions) allows.</summary>
 internal sealed class CommandSet
 {
+    // One bit per command, indexed by Command.Ordinal. Commands beyond the array are allowed if IncludesFuture is set.
     private ulong[] _bits = [];
     private Dictionary<Command, List<byte[]>> _firstArguments = [];
     private List<string> _rules = [];
@@ -21,11 +22,13 @@ internal sealed class CommandSet
     /// <summary>Records an applied rule, replacing earlier rules about the same command or category.</summary>
     public void RecordRule(string rule)
     {
-        string kept = string.Create(rule.Length, rule, static (lower, given) =>
+        string normalized = string.Create(rule.Length, rule, static (lower, given) =>
             System.Text.Ascii.ToLower(given, lower, out _));
-        _rules.RemoveAll(known => known.AsSpan(1).StartsWith(kept.AsSpan(1), StringComparison.Ordinal)
-            && (known.Length == kept.Length || known[kept.Length] == '|'));
-        _rules.Add(kept);
+
+        // Compare without the leading + or -. A rule for a command also replaces the rules for "command|subcommand".
+        _rules.RemoveAll(known => known.AsSpan(1).StartsWith(normalized.AsSpan(1), StringComparison.Ordinal)
+            && (known.Length == normalized.Length || known[normalized.Length] == '|'));
+        _rules.Add(normalized);
     }
 
     /// <summary>Applies allcommands or +@all.</summary>
@@ -55,7 +58,9 @@ internal sealed class CommandSet
         }
     }
 
-    /// <summary>+select|0: allows one first argument of a command that is not allowed otherwise.</summary>
+    /// <summary>
+    /// Applies a rule such as +select|0, which allows an otherwise denied command with this first argument.
+    /// </summary>
     public void AllowFirstArgument(Command command, string argument)
     {
         if (!_firstArguments.TryGetValue(command, out List<byte[]>? allowed))

@@ -91,7 +91,8 @@ internal static class GroupVersion
     public const int RecentScripts = 3;
 
     /// <summary>
-    /// A function call runs only the part of its library that it needs, which changes the instruction count.
+    /// FCALL runs only the part of the library's code that the function needs. This changes the number of Lua
+    /// instructions counted, on which all nodes must agree.
     /// </summary>
     public const int LibraryParts = 3;
 
@@ -101,12 +102,13 @@ internal static class GroupVersion
     /// <summary>Learners. An older leader would promote them to voters.</summary>
     public const int Learners = 3;
 
-    /// <summary>Shard groups compare their views of the topology.</summary>
+    /// <summary>Shard groups compare their views of which group owns which slots.</summary>
     public const int ShardAgreement = 3;
 
     /// <summary>
-    /// One shard group decides the order of all changes to users, functions and scripts. The version of a slot's
-    /// ownership is a counter. A group that was restored from a backup or is joining is fenced.
+    /// One shard group orders all changes to users, functions and scripts. Changes of a slot's owner are versioned with
+    /// a counter. A group that is joining, or was restored from a backup, refuses requests for its slots until it has
+    /// caught up with the other groups.
     /// </summary>
     public const int OrderedMetadata = 4;
 
@@ -117,9 +119,9 @@ internal static class GroupVersion
     public const int Once = 3;
 
     /// <summary>
-    /// Stricter RAFT.ONCE: the fingerprint of a request covers all its bytes and the user who runs a script. A script's
-    /// error reply is stored if the script called any write command. Lowering once-retention also affects the replies
-    /// that are already stored.
+    /// Stricter RAFT.ONCE. The hash that detects a reused token covers all bytes of the request, and the user who runs
+    /// a script. A script's error reply is stored if the script called any write command. Lowering once-retention also
+    /// affects the replies that are already stored.
     /// </summary>
     public const int StrictTokens = 4;
 
@@ -131,7 +133,10 @@ internal static class GroupVersion
     /// <summary>A write to a hash removes a bounded number of its expired fields.</summary>
     public const int BoundedFieldExpiry = 4;
 
-    /// <summary>Scripts get the leader's reply to commands with <see cref="CommandTraits.NodeLocalReply"/>.</summary>
+    /// <summary>
+    /// When a script calls a command whose reply differs between nodes (<see cref="CommandTraits.NodeLocalReply"/>),
+    /// every node uses the leader's reply.
+    /// </summary>
     public const int AgreedLocalReplies = 4;
 
     /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
@@ -153,13 +158,14 @@ internal static class GroupVersion
     public const int LogArchive = 4;
 
     /// <summary>
-    /// Every node replies to its own clients: entries carry a proposal id (<c>ProposalIdPayload</c>), and
-    /// blocked commands survive a leader change.
+    /// Entries carry a proposal id (<c>ProposalIdPayload</c>), by which each node recognizes its own clients' requests
+    /// and replies to them. Blocked commands survive a leader change.
     /// </summary>
     public const int ProposalIds = 3;
 
     /// <summary>
-    /// After an election a blocked command is served only once its node has confirmed that the client is still waiting.
+    /// After an election, a blocked command is suspended until the client's node confirms that the client is still
+    /// waiting.
     /// </summary>
     public const int SuspendedWaits = 4;
 

@@ -1,10 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Wraps a payload with the permissions of a restricted user. Layout: kind, text length (4 bytes, little-endian), the
-/// user's name and ACL rules as text (<see cref="CallerCache"/>), inner payload. Used only for scripts and
-/// SORT, which check permissions while they are applied.
+/// Prefixes a log entry's payload with the ACL permissions of the user who sent it, if that user is restricted. Used
+/// only for scripts and SORT, which check permissions while they are applied, and must get the same result on every
+/// node.
 /// </summary>
+/// <remarks>
+/// Layout: the type byte <see cref="EntryPayload.OnBehalf"/>, the text's length (4 bytes, little-endian), the text (the
+/// user's name and ACL rules), and the inner payload.
+/// </remarks>
 internal static class CallerPayload
 {
     private const int HeaderSize = 5;

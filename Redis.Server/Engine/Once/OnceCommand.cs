@@ -4,19 +4,27 @@ using System.Security.Cryptography;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// RAFT.ONCE token command …: makes a request idempotent (see <see cref="OnceExecutor"/>). The request is logged
-/// unmodified, and unwrapped when it is applied. Inside a transaction, RAFT.ONCE with only a token applies to the whole
-/// transaction.
+/// RAFT.ONCE token command …: makes a request idempotent. The reply is stored under the token, and a retry gets the
+/// stored reply (see <see cref="OnceExecutor"/>). The request is logged unmodified, and unwrapped when it is applied.
+/// Inside a transaction, RAFT.ONCE with only a token applies to the whole transaction.
 /// </summary>
+/// <remarks>
+/// A fingerprint (a hash of the request) is stored with the reply, to detect a token that is reused for a different
+/// request. The "legacy" fingerprint is that of release 0.2.0. It is still computed, so that a retry finds its reply
+/// after an upgrade.
+/// </remarks>
 internal static class OnceCommand
 {
     /// <summary>The number of arguments before the inner command.</summary>
     public const int PrefixArgumentCount = 2;
 
-    // For longer arguments, RequestFingerprint.Legacy covers only the beginning and the end.
+    // If the arguments are longer than this, the legacy fingerprint covers only their beginning and end.
     private const int MaxLegacyHashedBytes = 32 * 1024;
 
-    /// <summary>RAFT.ONCE needs no ACL permission of its own; the inner command is checked instead.</summary>
+    /// <summary>
+    /// The entry for the command table. RAFT.ONCE needs no ACL permission of its own; the inner command is checked
+    /// instead.
+    /// </summary>
     public static Command Row { get; } = new("raft.once", -PrefixArgumentCount,
         CommandFlags.Write | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.MovableKeys
             | CommandFlags.NoMandatoryKeys | CommandFlags.Fast,
@@ -78,11 +86,12 @@ internal static class OnceCommand
         Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, needsCallerRights);
 
     /// <summary>
-    /// Extends the legacy fingerprint of release 0.2.0, which covers only both ends of a long request, to all its
-    /// bytes. If the request can read keys that are not among its arguments (a script or SORT), the calling user is
-    /// included too, so that another user cannot fetch the stored reply. For other requests, any user who may send them
-    /// may also read their reply. All unrestricted users count as one user.
+    /// Derives the current fingerprint from the legacy one, once all members support it. Two things are added. First,
+    /// all bytes of a long request. Second, the calling user, if the request can read keys that are not among its
+    /// arguments (a script or SORT); otherwise another user could fetch the stored reply and see those keys. All
+    /// unrestricted users count as one user.
     /// </summary>
+    /// <remarks>Other requests need no user, because whoever may send them may also read their reply.</remarks>
     private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,
         bool needsCallerRights)
     {
@@ -99,6 +108,7 @@ internal static class OnceCommand
         return new RequestFingerprint(sum, legacy);
     }
 
+    /// <summary>Mixes in the length and the bytes; of a long input, only the beginning and the end.</summary>
     private static ulong MixEnds(ulong sum, ReadOnlySpan<byte> frames)
     {
         sum = Mix(sum, (ulong)frames.Length);

@@ -20,10 +20,14 @@ internal sealed class RdbReader
     private readonly RdbInput _input;
     private readonly RdbValueReader _values;
     private readonly List<LoadedDatabase> _databases = [];
+
+    // This server's snapshots use Redis 7.0's format. State that this format lacks is stored in auxiliary fields just
+    // before its key. Each of these four buffers one kind of field, and applies it to the next value.
     private readonly HashFieldExpiries _fieldExpiries = new();
     private readonly ConsumerActiveTimes _activeTimes = new();
     private readonly SetEncodingField _setEncoding = new();
     private readonly StreamSupplement _streamSupplement = new();
+
     private long _keysRead;
     private long _usedMemory;
     private ulong _database;
@@ -44,7 +48,10 @@ internal sealed class RdbReader
     /// <summary>Called after each key is read.</summary>
     public Action? KeyRead { get; init; }
 
-    /// <summary>The group version, which limits the accepted formats so that all members read a file alike.</summary>
+    /// <summary>
+    /// The feature level that all members of the Raft group support. It limits the accepted formats, so that old and
+    /// new members read a file alike.
+    /// </summary>
     public int GroupVersion
     {
         get => _values.GroupVersion;
@@ -78,7 +85,7 @@ internal sealed class RdbReader
     }
 
     /// <summary>Reads the auxiliary fields and function libraries at the start of the file.</summary>
-    /// <returns>Whether more follows, which in a file of this server means that it has keys.</returns>
+    /// <returns>Whether more records follow. In a file that this server wrote, those are keys.</returns>
     public bool ReadPreamble()
     {
         ReadMagic();
@@ -95,7 +102,7 @@ internal sealed class RdbReader
         _target = databases;
         ReadMagic();
         using IKeyLoader keys = Loader();
-        long expiry = -1;
+        long expiry = -1; // of the next key; -1 for none
         while (true)
         {
             cancellation.ThrowIfCancellationRequested();
@@ -110,7 +117,7 @@ internal sealed class RdbReader
                     return;
                 case RdbOpcode.ResizeDb:
                     Reserve(_input.ReadLength());
-                    _ = _input.ReadLength();
+                    _ = _input.ReadLength(); // the number of keys with an expiry
                     break;
                 case RdbOpcode.ExpireTimeMs:
                     expiry = _input.ReadInt64LittleEndian();
@@ -177,6 +184,7 @@ internal sealed class RdbReader
                 break;
             case RdbOpcode.FunctionPreRelease:
                 throw new RdbUnsupportedException("It has functions in the form of a release candidate of Redis 7.0");
+            // Valkey and Redis use this opcode for different things.
             case RdbOpcode.SlotImport when _version >= RdbFormat.Valkey:
                 throw new RdbUnsupportedException("It has slots that are on their way from another node: save it again when they have arrived");
             case RdbOpcode.SlotImport when _values.MayNameUnsupportedFeature(sinceVersion: 12):
@@ -234,6 +242,8 @@ internal sealed class RdbReader
             return;
         }
 
+        // This field lists the keys that a snapshot saved out of order, as pairs of 4-byte integers: position in the
+        // file, and index in the keyspace. One special value only serves to make release 0.1.0 reject the file.
         if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
         {
             if (value.AsSpan().SequenceEqual(RdbFile.OldVersionRejectionMarker))
@@ -297,6 +307,7 @@ internal sealed class RdbReader
 
     private void ReadChecksum()
     {
+        // Checksums were introduced in RDB version 5.
         if (_version < 5)
             return;
         ulong computed = _input.TakeChecksum();
@@ -323,6 +334,8 @@ internal sealed class RdbReader
             throw new RdbUnsupportedException($"It has keys in database {_database}, and this server has {DatabaseLimit} databases: see the option databases");
         if (_databases.Count > 0 && _databases[^1].Number == _database)
             return _databases[^1];
+
+        // Move the database to the end of the list, where the check above finds it next time.
         LoadedDatabase? database = _databases.Find(one => one.Number == _database);
         _databases.Remove(database!);
         database ??= new LoadedDatabase(_target![(int)_database]);

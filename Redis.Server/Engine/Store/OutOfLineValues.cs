@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A value stored out of line instead of in the record arena, because it is large, can grow, or is being modified.
+/// A key's value that is kept as a separate object because it is large, can grow, or is being modified. Other values
+/// are packed with their key's name into a "record" in the shared blocks of the <see cref="RecordArena"/>.
 /// </summary>
 internal struct OutOfLineValue
 {
@@ -11,12 +12,12 @@ internal struct OutOfLineValue
     public byte[]? Name;
 
     /// <summary>
-    /// The record that holds the name and the previous value until the current log entry has been applied. In a free
-    /// slot, this field holds the index of the next free slot instead.
+    /// The address of the key's former record, which keeps the name and the previous value until the current log entry
+    /// has been applied. In a free slot, this field holds the index of the next free slot instead.
     /// </summary>
     public uint Record;
 
-    /// <summary>The key's index in the table, or -1 if this slot is free.</summary>
+    /// <summary>The key's index in the keyspace's hash table, or -1 if this slot is free.</summary>
     public int KeyIndex;
 
     /// <summary>The bytes currently charged to the memory total for this value.</summary>
@@ -31,7 +32,7 @@ internal sealed class OutOfLineValues
 
     private OutOfLineValue[][] _chunks = [];
     private int _count;
-    private int _free = -1;
+    private int _free = -1; // the head of the free list; -1 if it is empty
 
     public ref OutOfLineValue this[int number] => ref _chunks[number >> ChunkBits][number & (ChunkSize - 1)];
 

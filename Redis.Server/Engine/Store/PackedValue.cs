@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A small value in the form in which a record of the <see cref="RecordArena"/> stores it. The default instance means
-/// that the value cannot be packed.
+/// A small value, encoded as bytes for the <see cref="RecordArena"/>. The arena stores each key's name and value
+/// together, as a "record", in large shared blocks. The default instance means that the value cannot be packed.
 /// </summary>
 internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> bytes, byte tag = 0)
 {
@@ -29,6 +29,8 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     public static PackedValue FromInteger(long value, Span<byte> scratch)
     {
         int length = 0;
+
+        // Stop when the remaining bits are only the sign extension of the last byte written.
         do
         {
             scratch[length++] = (byte)value;

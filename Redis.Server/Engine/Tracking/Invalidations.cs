@@ -5,8 +5,9 @@ namespace Redis.Server.Engine;
 /// an invalidation when a key changes, expires or is deleted.
 /// </summary>
 /// <remarks>
-/// The table is node-local, not replicated. It is used only on the apply thread, which orders reads and writes, so no
-/// change is missed. See https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// The table is node-local, not replicated. Only the thread that applies log entries and runs reads uses it, so no
+/// change is missed. A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state. See
+/// https://redis.io/docs/latest/develop/reference/client-side-caching/
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
@@ -14,7 +15,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private readonly BroadcastPrefixes _prefixes = new();
     private readonly HashSet<TrackingSession> _sessions = [];
     private readonly List<KeyPosition> _positions = [];
+
+    // Invalidations that wait for the end of the running client's reply. A null key invalidates everything.
     private readonly List<(TrackingSession Session, byte[]? Key)> _ownChanges = [];
+
     private long _maxKeys;
 
     /// <summary>The reusable buffer for outgoing messages.</summary>
@@ -64,6 +68,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
         if (session.Has(TrackingModes.Broadcast))
         {
+            // Without a PREFIX option, register the empty prefix, which matches every key.
             foreach (byte[] prefix in prefixes.Count == 0 ? [[]] : prefixes)
                 _prefixes.Add(session, prefix);
         }
@@ -101,8 +106,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>
-    /// Called when another shard group has run a client's command. This node will not see that group's keys change, so
-    /// it invalidates the command's keys right after the reply, and the client does not keep them cached.
+    /// Called when a client's command was forwarded to another shard group. This node never sees that group's keys
+    /// change, so the client must not cache them. They are therefore invalidated right after the reply.
     /// </summary>
     public void OnRemoteCommand(TrackingSession session, Command command, CommandArgs args)
     {

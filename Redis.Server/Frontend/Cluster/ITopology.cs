@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>An immutable view of the groups that share the hash slots.</summary>
+/// <summary>An immutable view of a sharded cluster: its Raft groups and the hash slots of each.</summary>
 internal interface ITopology
 {
     /// <summary>This node's group.</summary>
@@ -11,7 +11,7 @@ internal interface ITopology
     /// <summary>The number of slots that some group serves.</summary>
     int Assigned { get; }
 
-    /// <summary>The group that has a slot in the given role, or null.</summary>
+    /// <summary>The group that is a slot's stable owner, migration source or migration target; null if none.</summary>
     ShardGroup? Owner(int slot, SlotRole role);
 
     /// <summary>The group that clients ask first for a slot; null if the slot is unassigned.</summary>

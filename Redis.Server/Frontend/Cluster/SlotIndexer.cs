@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Builds the index of keys by slot in short steps. The index costs memory for every key, so an unsharded cluster
-/// builds it only on demand, and drops it after a minute without use.
+/// Builds the index from hash slot to keys, in short steps so that requests are not stalled. The index costs memory for
+/// every key, so an unsharded cluster builds it only on demand, and drops it after a minute without use.
 /// </summary>
 internal sealed class SlotIndexer(ClientServices services)
 {
@@ -19,7 +19,7 @@ internal sealed class SlotIndexer(ClientServices services)
 
     private Keyspace Keyspace => services.Databases[0];
 
-    /// <summary>Returns the index, which may be incomplete. Apply thread only.</summary>
+    /// <summary>Returns the index, creating it if necessary. It may be incomplete. Apply thread only.</summary>
     public SlotIndex Use()
     {
         Volatile.Write(ref _usedAt, Platform.TickCount);
@@ -38,6 +38,8 @@ internal sealed class SlotIndexer(ClientServices services)
         if (Keyspace.Slots is null)
             return;
 
+        // Topology is null while the cluster is unsharded. The posted action checks again, because sharding may be
+        // enabled before it runs.
         if (services.Topology is null && Platform.TickCount - Volatile.Read(ref _usedAt) > IdleMilliseconds)
             services.Host.ApplyLoop.Post(() => Keyspace.IndexSlots(services.Topology is not null));
         else if (services.Topology is not null && IsIndexing)

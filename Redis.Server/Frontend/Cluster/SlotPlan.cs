@@ -2,17 +2,25 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Slots that migrate together. Groups are identified by their index in the plan.</summary>
-/// <param name="From">The source; <see cref="SlotPlan.NoGroup"/> for unassigned slots, which have no keys.</param>
-/// <param name="To">The target.</param>
-/// <param name="Slots">In ascending order.</param>
+/// <summary>
+/// Hash slots that migrate together from one Raft group to another. Groups are identified by their index in the
+/// <see cref="SlotPlan"/>.
+/// </summary>
+/// <param name="From">
+/// The source group; <see cref="SlotPlan.NoGroup"/> for unassigned slots, which have no keys.
+/// </param>
+/// <param name="To">The target group.</param>
+/// <param name="Slots">The slots, in ascending order.</param>
 internal sealed record SlotBatch(int From, int To, IReadOnlyList<int> Slots)
 {
     /// <summary>The reverse migration.</summary>
     public SlotBatch Reversed => new(To, From, Slots);
 }
 
-/// <summary>The owner of each slot and the target of its migration, as the reshard and backup tools see them.</summary>
+/// <summary>
+/// The reshard and backup tools' model of a sharded cluster: for each hash slot, the group that owns it and the group
+/// that it is migrating to, if any. The tools use it to plan migrations.
+/// </summary>
 internal sealed class SlotPlan
 {
     public const int NoGroup = -1;
@@ -63,9 +71,12 @@ internal sealed class SlotPlan
 
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            // the target has completed the migration
+            // If a slot has a stable owner and another group still reports it as migrating, the target has completed
+            // the migration and the source has not caught up.
             bool isEnding = _owners[slot] != NoGroup && migrating[slot] != NoGroup;
             _targets[slot] = isEnding ? NoGroup : importing[slot];
+
+            // Without a stable owner, the source owns the slot. Without a source either, the importing group does.
             _owners[slot] = _owners[slot] != NoGroup ? _owners[slot] : migrating[slot];
             if (_owners[slot] == NoGroup)
                 (_owners[slot], _targets[slot]) = (importing[slot], NoGroup);
@@ -107,6 +118,9 @@ internal sealed class SlotPlan
 
         int[] counts = [.. Enumerable.Range(0, _groups).Select(CountOf)];
         int[] surplus = [.. counts.Zip(shares, (count, share) => count - share)];
+
+        // Collect the unassigned slots and the highest slots of each group with a surplus, then hand them to the groups
+        // that are short.
         List<(int Slot, int From)> free = [];
         for (int slot = KeySlot.Count - 1; slot >= 0; slot--)
         {
@@ -133,12 +147,16 @@ internal sealed class SlotPlan
     /// <summary>Assigns the slots to the target.</summary>
     public void End(SlotBatch batch) => Set(batch, batch.To, NoGroup);
 
-    /// <summary>A group's ranges. Those in migration get the given session.</summary>
+    /// <summary>
+    /// A group's slot ranges. Migrating and importing ranges are tagged with <paramref name="session"/>, the id of the
+    /// migration.
+    /// </summary>
     public IReadOnlyList<SlotRange> RangesOf(int group, long session)
     {
         List<SlotRange> ranges = [];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
+            // The default role means that the group has nothing to do with the slot.
             SlotRole role = _targets[slot] == group ? SlotRole.Importing
                 : _owners[slot] != group ? default
                 : _targets[slot] == NoGroup ? SlotRole.Stable
@@ -178,11 +196,11 @@ internal sealed class SlotPlan
     private IReadOnlyList<SlotBatch> Batches(IEnumerable<(int Slot, int From, int To)> moves, bool haveBegun = false) =>
     [
         .. from move in moves
-           group move.Slot by (move.From, move.To) into way
-           let alone = !haveBegun && CountOf(way.Key.To) == 0 ? 1 : 0
-           let slots = way.Order().ToArray()
-           from batch in slots.Take(alone).Chunk(1).Concat(slots.Skip(alone).Chunk(BatchSlots))
-           select new SlotBatch(way.Key.From, way.Key.To, batch),
+           group move.Slot by (move.From, move.To) into route
+           let leadingSingles = !haveBegun && CountOf(route.Key.To) == 0 ? 1 : 0
+           let slots = route.Order().ToArray()
+           from batch in slots.Take(leadingSingles).Chunk(1).Concat(slots.Skip(leadingSingles).Chunk(BatchSlots))
+           select new SlotBatch(route.Key.From, route.Key.To, batch),
     ];
 
     private void Set(SlotBatch batch, int owner, int target)

@@ -1,6 +1,9 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Commands that a Raft cluster does not support. Their error has RedisRaft's prefix.</summary>
+/// <summary>
+/// Commands that this server does not support. Their errors begin like those of RedisRaft, the Redis module with which
+/// this server is compatible.
+/// </summary>
 internal static class RefusedCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
@@ -28,6 +31,8 @@ internal static class RefusedCommands
         params IReadOnlyList<KeySpec> keys)
     {
         string refusal = $"ERR not supported by RedisRaft: {reason}";
+
+        // Setting Refusal rejects the command on arrival, so that inside MULTI it aborts the transaction.
         return new(name, arity, flags, categories, (_, _, reply) => reply.Error(refusal),
             keys)
         { Refusal = _ => refusal };

@@ -4,6 +4,10 @@ namespace Redis.Server.Frontend;
 /// SAVE, BGSAVE and related commands. Every write is already durable in the log, so these commands only take a Raft
 /// snapshot on this node. The snapshot is an RDB file, and allows the log to be compacted.
 /// </summary>
+/// <remarks>
+/// A handler returns true if it has written its reply, and false if the reply follows later. With <c>keepsTail</c>,
+/// compaction keeps the newest entries for followers that lag a little.
+/// </remarks>
 internal static class SaveCommands
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoAsyncLoading;
@@ -76,13 +80,14 @@ internal static class SaveCommands
         IServerHost host = client.Services.Host;
         if (!host.Consensus.IsStarted)
         {
+            // Raft is not running on this node yet. Reply with the error that a data command would get.
             reply.Raw(host.Admission.Refusal(null)!);
             return;
         }
 
-        bool waits = host.Snapshots.IsInProgress;
-        _ = host.Snapshots.TakeAsync(keepsTail: true, waits);
-        reply.SimpleString(waits || isInTransaction
+        bool mustWait = host.Snapshots.IsInProgress;
+        _ = host.Snapshots.TakeAsync(keepsTail: true, mustWait);
+        reply.SimpleString(mustWait || isInTransaction
             ? "Background append only file rewriting scheduled"u8
             : "Background append only file rewriting started"u8);
     }

@@ -20,7 +20,9 @@ internal static class SubscribeCommands
     ];
 
     /// <summary>
-    /// Creates a subscribe command. Its reply is deferred until the node has caught up and the subscription is active.
+    /// Creates a subscribe command. Published messages arrive through the Raft log, so a lagging node would deliver
+    /// messages from before the subscription. The subscription and its reply therefore wait until the node has caught
+    /// up.
     /// </summary>
     private static LocalCommand SubscribeRow(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
@@ -37,8 +39,12 @@ internal static class SubscribeCommands
         new(name, -1, Flags, AclCategories.None, (client, args, reply) => End(client, args, reply, kind), keys)
         { IsAllowedToSubscribers = true };
 
+    /// <summary>
+    /// Handles a subscribe command. Returns true if it has replied, and false if the reply is deferred.
+    /// </summary>
     private static bool Begin(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)
     {
+        // A node outside a cluster refuses, except on a port that a module has added (the Sentinel port).
         if (client.Services.Host.Admission.State is (NodeState.Uninitialized or NodeState.Joining)
             && client.Session.ModulePort is null)
         {
@@ -63,12 +69,12 @@ internal static class SubscribeCommands
             return true;
         }
 
-        client.Services.SubscriptionBarrier.Add(client, late =>
+        client.Services.SubscriptionBarrier.Add(client, writer =>
         {
             if (LateRefusal(client, names, kind) is { } error)
-                late.Error(error);
+                writer.Error(error);
             else
-                WriteUnmuted(client, late, () => Subscribe(client, names, late, kind));
+                WriteUnmuted(client, writer, () => Subscribe(client, names, writer, kind));
         });
         return false;
     }
@@ -79,6 +85,8 @@ internal static class SubscribeCommands
     /// </summary>
     private static string? LateRefusal(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {
+        // The client may have got in without a password only because this node had not yet applied the entry that set
+        // one.
         if (client.Services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
             return "NOAUTH Authentication required.";
 
@@ -99,7 +107,10 @@ internal static class SubscribeCommands
         return true;
     }
 
-    /// <summary>Writes confirmations, which CLIENT REPLY OFF does not suppress.</summary>
+    /// <summary>
+    /// Runs <paramref name="write"/> with replies enabled, because CLIENT REPLY OFF does not suppress confirmations.
+    /// Does nothing if the client has closed its sending side.
+    /// </summary>
     private static void WriteUnmuted(ClientConnection client, RespWriter reply, Action write)
     {
         if (!client.Requests.HasInputEnded)

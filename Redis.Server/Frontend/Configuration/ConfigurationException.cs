@@ -6,6 +6,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class ConfigurationException : Exception
 {
+    /// <summary>Creates one error. <paramref name="line"/> is 0 if the source has no line numbers.</summary>
     public ConfigurationException(string source, int line, string directive, string reason)
         : base($"{reason}: {directive} ({(line > 0 ? $"{source}, line {line}" : source)})") => Report = line > 0
             ? $"*** FATAL CONFIG FILE ERROR ***\nReading {source}, at line {line}\n>>> '{directive}'\n{reason}"

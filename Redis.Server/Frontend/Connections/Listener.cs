@@ -4,8 +4,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Binds the configured addresses, and rebinds them after CONFIG SET. Passes sockets to a
-/// <see cref="ClientAcceptor"/>.</summary>
+/// <summary>
+/// Listens on the configured addresses, and rebinds them after CONFIG SET. Accepted sockets go to a
+/// <see cref="ClientAcceptor"/>.
+/// </summary>
 internal sealed class Listener : IDisposable
 {
     private readonly ClientServices _services;
@@ -25,6 +27,8 @@ internal sealed class Listener : IDisposable
         get
         {
             ServerOptions options = _services.Options;
+
+            // Modules may add ports, such as the Sentinel port. Those use TLS if the plaintext port is disabled (0).
             (int Port, bool WithTls)[] ports = [(options.Port, false), (options.Tls.Port, true),
                 .. _services.Hooks.Ports.Select(port => (port.Number, options.Port == 0))];
             return from listen in ports
@@ -77,6 +81,7 @@ internal sealed class Listener : IDisposable
         if (CheckReachableByPeers(wanted) is { } error)
             return error;
 
+        // Port 0 denotes the Unix socket, which is never rebound.
         BoundAddress[] removed = [.. _bound.Where(bound => bound.Port > 0 && !wanted.Any(bound.Is))];
         Close(removed);
         BoundAddress[] kept = [.. _bound];
@@ -125,12 +130,16 @@ internal sealed class Listener : IDisposable
         string announced = HostPort.Parse(_services.Host.Mesh.OwnAddress ?? fixedAddress).Host;
         IEnumerable<string> before = _bound.Where(bound => bound.Port > 0).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
+
+        // If raft.addr is an IP address, the node must not stop listening on it. Otherwise, a node that announces a
+        // non-loopback address must not switch to listening on loopback only.
         bool isLost = fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address)
             ? LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after)
             : !LocalAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);
         return isLost ? $"the other nodes reach this one at {announced}" : null;
     }
 
+    /// <summary>Whether a bind address is loopback. A leading "-" only marks the address as optional.</summary>
     private static bool IsLocal(string address) => LocalAddresses.IsLoopback(address.TrimStart('-'));
 
     private void Close(IReadOnlyList<BoundAddress> addresses)

@@ -2,7 +2,7 @@ using Raft.Core;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Translates Raft's types for the engine, which does not reference Raft.</summary>
+/// <summary>Adapts Raft's types for the command engine, which has no reference to Raft.Core.</summary>
 internal static class EngineEntries
 {
     extension(EntryId id)
@@ -15,12 +15,15 @@ internal static class EngineEntries
         public EntryId Id => new(position.Term, position.Index);
     }
 
+    /// <summary>Applies a client's request at the position and time of its log entry.</summary>
     public static void Apply(this CommandRunner runner, in LogEntry entry, EngineClient? client) =>
         runner.Apply(entry.Id.Position, entry.Time, client);
 
+    /// <summary>Applies one of Raft's own entries (a new leader's no-op or a membership change).</summary>
     public static void Observe(this CommandRunner runner, in LogEntry entry) =>
         runner.ApplyRaftEntry(entry.Id.Position, entry.Time, beginsTerm: entry.Type == EntryType.Noop);
 
+    /// <summary>Tells the engine how many voters the cluster has.</summary>
     public static void Observe(this CommandContext context, ClusterConfiguration configuration) =>
         context.SetVoterCount(configuration.Members.Count(static member => member.IsVoter));
 }

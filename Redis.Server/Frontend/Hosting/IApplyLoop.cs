@@ -36,12 +36,15 @@ internal interface IApplyLoop
     /// <summary>Runs an action on the apply thread.</summary>
     void Post(Action action);
 
-    /// <summary>Writes the reply to a deferred request on the apply thread.</summary>
+    /// <summary>
+    /// Finishes a request whose handler deferred its reply: runs <paramref name="write"/> on the apply thread.
+    /// <paramref name="stream"/> is the client's queue of unanswered requests.
+    /// </summary>
     void Complete(RequestStream stream, Action<RespWriter> write);
 
     /// <summary>
-    /// Sends a push message. If the client's own request is running, the message is sent after the reply unless
-    /// <paramref name="isAhead"/> is set. Apply thread only.
+    /// Sends a push message to a client. If a request of that client is running, the message follows its reply, or
+    /// precedes it if <paramref name="isAhead"/> is set. Apply thread only.
     /// </summary>
     void Push(RequestStream stream, ReadOnlySpan<byte> message, bool isAhead);
 

@@ -15,6 +15,7 @@ internal static class RespDialer
     {
         try
         {
+            // A tool uses the runtime's sockets, because it has no need for the server's epoll thread.
             Transport transport = TcpDialer
                 .ConnectAsync(host, port, timeout, tls, CancellationToken.None, avoidsSocketLoop: true)
                 .GetAwaiter().GetResult();

@@ -3,8 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// With raft.follower-proxy, holds back requests for data while this node knows no leader or is catching up, so that
-/// clients see a pause instead of errors. A pause ends after raft.proxy-response-timeout at the latest. Thread-safe.
+/// Holds back requests for data while this node knows no leader or is catching up, so that clients see a pause instead
+/// of errors. Active only if raft.follower-proxy is enabled. A pause ends after raft.proxy-response-timeout at the
+/// latest. Thread-safe.
 /// </summary>
 internal sealed class ElectionPause(RaftSection options)
 {
@@ -49,7 +50,8 @@ internal sealed class ElectionPause(RaftSection options)
     {
         lock (_lock)
         {
-            // Only the loss of a leader begins a pause. Otherwise every failed election would extend it.
+            // Begin a pause only when a known leader is lost. If every report of "no leader" began one, each failed
+            // election would extend the pause.
             if (leader == 0 && _knowsLeader)
                 Begin();
             else if (leader != 0 && _catchUps == 0)
@@ -63,6 +65,7 @@ internal sealed class ElectionPause(RaftSection options)
 
     private void End() => Interlocked.Exchange(ref _period, null)?.End();
 
+    /// <summary>One pause. It lasts until <see cref="End"/> is called or its time is up.</summary>
     private sealed class Period
     {
         private readonly Completion _ended = new();

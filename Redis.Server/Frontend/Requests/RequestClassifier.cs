@@ -4,16 +4,17 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Takes a request that the <see cref="Gate"/> has accepted, and stages it (adds it to the next batch). Rewrites the
-/// request for the log where necessary, and queues it in the open transaction or decides its <see cref="RequestKind"/>.
-/// Network thread only.
+/// Decides how a client's request is executed (<see cref="RequestKind"/>), after the <see cref="Gate"/> has checked its
+/// arity and permissions. It rewrites the request's frame (its RESP bytes) for the log where necessary. Then it either
+/// queues the request in the open MULTI, or stages it (adds it to the connection's next batch). Network thread only.
 /// </summary>
 internal sealed class RequestClassifier(ClientServices services, ClientConnection client, RequestPipeline pipeline)
 {
     private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
 
     /// <summary>
-    /// Whether the command is a data command that is staged unchanged, as a read or write by its flags.
+    /// Whether the command is an ordinary data command that needs none of this class's special cases. It is staged
+    /// unchanged, and its flags say whether it is a read or a write.
     /// </summary>
     public static bool IsPlain(Command command) => command.GetType() == typeof(Command) && command.Handler is not null
         && (command.Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
@@ -21,8 +22,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         && !command.IsForAllGroups && command != OnceCommand.Row;
 
     /// <summary>
-    /// Whether a request is certainly a read. Only such requests may be pipelined after a read-only FCALL, which can
-    /// still turn out to be a write.
+    /// Whether a request is certainly a read. An FCALL that looks read-only can still turn out to be a write, so only
+    /// certain reads may be pipelined after it.
     /// </summary>
     public static bool IsRead(ClientConnection client, Command? command, CommandArgs args) =>
         !client.Transaction.IsOpen && command is not null && command.Accepts(args.Count)
@@ -41,6 +42,10 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         services.Commands.HasRenamed && !args.Is(0, command.TopLevelName)
             ? FrameRewriting.Build([command.TopLevelName], args, 1) : frame;
 
+    /// <summary>
+    /// Rewrites a request, and queues or stages it. <paramref name="token"/> describes its idempotency token
+    /// (RAFT.ONCE), if any. If the token is still in the frame, the frame is already in its form for the log.
+    /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
         bool setsUser = command == AclCommands.SetUser && services.ReplicatesUsers
@@ -71,8 +76,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         {
             frame = WithOriginalName(command, args, frame);
 
-            // Two of the headers of a log entry are encoded like commands. No real command has their name and arity, so
-            // a client's request can never be mistaken for one.
+            // A log entry may begin with headers, two of which are encoded like commands. No real command has the same
+            // name and arity, so this check cannot fail.
             if (!Envelope.IsBareCommand(frame.Span))
                 throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
         }
@@ -83,12 +88,17 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             return;
         }
 
+        // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
         frame = command.NeedsCallerRights ? AccessCheck.WithCallerRights(client, frame) : frame;
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(services, command, frame) : frame);
         if (changesUsers)
             pipeline.DrainAfterThis();
     }
 
+    /// <summary>
+    /// Stages a request as node-local, blocking, read or write. <c>DrainAfterThis</c> makes the client's later requests
+    /// wait for this one's reply.
+    /// </summary>
     private void Classify(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         if (command is LocalCommand local && local.OnArrival?.Invoke(client, args) is { } refusal)
@@ -137,7 +147,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         }
 
         if (!queue.HasQueueError)
-            queue.Add(command, frame.Span, client.Session.User.Rights); // a broken transaction never runs
+            queue.Add(command, frame.Span, client.Session.User.Rights); // after an error, EXEC aborts anyway
 
         pipeline.Stage(RequestKind.Reply, null, Queued);
     }

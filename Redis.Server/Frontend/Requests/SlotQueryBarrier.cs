@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Delays replies about hash slots until this node has caught up once after its start. While it replays its log, the
-/// node would otherwise claim slots that have moved to other groups.
+/// Delays replies about hash slot ownership after a restart, until this node has caught up with the leader once. A node
+/// that is still replaying its log would otherwise claim slots that have since moved to other shard groups.
 /// </summary>
 internal sealed class SlotQueryBarrier(IApplyLoop applyLoop, IConsensus consensus, Func<bool> isSharded)
 {
@@ -26,7 +26,7 @@ internal sealed class SlotQueryBarrier(IApplyLoop applyLoop, IConsensus consensu
         void Answered(bool isCaughtUp)
         {
             _wasCaughtUp |= isCaughtUp;
-            applyLoop.Complete(client.Requests, isCaughtUp ? answer : late => late.Raw(Admission.NoLeader));
+            applyLoop.Complete(client.Requests, isCaughtUp ? answer : writer => writer.Raw(Admission.NoLeader));
         }
     }
 }

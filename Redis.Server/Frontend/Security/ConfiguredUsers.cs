@@ -1,6 +1,9 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Loads a node's local users from requirepass, the user directives or the aclfile.</summary>
+/// <summary>
+/// Loads a node's local ACL users from requirepass, the user directives or the aclfile. Unless an aclfile is used, ACL
+/// SETUSER creates replicated users, which are stored in the Raft log and override local users of the same name.
+/// </summary>
 internal static class ConfiguredUsers
 {
     private const string FileAndDirectivesError =
@@ -44,8 +47,8 @@ internal static class ConfiguredUsers
     }
 
     /// <summary>
-    /// Applies a changed requirepass to this node's default user. Returns an error once the default user is replicated,
-    /// because from then on only ACL SETUSER may change it.
+    /// Applies a changed requirepass to this node's default user, and returns null. If the default user is replicated,
+    /// returns an error instead, because only ACL SETUSER may change that user.
     /// </summary>
     public static string? Reconfigure(UserDirectory users, SecuritySection section)
     {
@@ -68,12 +71,12 @@ internal static class ConfiguredUsers
             return null;
 
         // The default user needs no directive if requirepass alone produces its current rules.
-        UserDirectory plain = new(users.Table, section);
-        plain.SetDefaultPassword(section.RequirePass);
-        string impliedRules = AclText.Rules(plain.Default.Rights);
+        UserDirectory requirePassOnly = new(users.Table, section);
+        requirePassOnly.SetDefaultPassword(section.RequirePass);
+        string impliedRules = AclText.Rules(requirePassOnly.Default.Rights);
         return
         [
-            // skips users deleted through the log
+            // Find returns null for a user that ACL DELUSER has deleted, and OfType drops it.
             .. users.LocalUsers.Select(own => users.Find(own.Name)).OfType<AclUser>()
                 .Where(user => user.Name != UserDirectory.DefaultName || AclText.Rules(user.Rights) != impliedRules)
                 .Select(user => ByteText.Decode(AclText.Bytes(AclText.Line(user.Name, user.Rights)))),
@@ -111,8 +114,9 @@ internal static class ConfiguredUsers
     }
 
     /// <summary>
-    /// Builds the error for an invalid user directive. The rules are redacted because they may contain passwords,
-    /// including ones whose leading > was forgotten.
+    /// Builds the error for an invalid user directive. The rules are redacted, because they may contain passwords. Even
+    /// a word without the password prefix "&gt;" may be a mistyped password, so only recognizable rules and the user
+    /// name are shown.
     /// </summary>
     private static ConfigurationException InvalidDirective(Directive directive, string word, string reason)
     {

@@ -1,30 +1,35 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The login of a client whose requests are forwarded, as reported by the forwarding node.</summary>
+/// <summary>
+/// A client's login, as a node reports it when it forwards the client's requests to the leader. Nodes can have
+/// different users, so the leader validates the login again.
+/// </summary>
 /// <param name="User">The user name.</param>
 /// <param name="Password">The hash of the password that the client sent; empty if it sent none.</param>
 /// <param name="Permissions">The user's permissions on the forwarding node (<see cref="AclText.Permissions"/>).</param>
 internal sealed record RemoteLogin(string User, string Password, string Permissions)
 {
+    /// <summary>The error for a client that sent no password although the leader requires one.</summary>
     public static string NoPassword(string user) =>
         $"NOAUTH the leader asks for a password that the node you are connected to does not ask for: AUTH {user} PASSWORD";
 
+    /// <summary>The error for a password that the forwarding node accepts and the leader does not.</summary>
     public static string OtherPassword(string user) =>
         $"NOAUTH the leader has another password for '{user}' than the node you are connected to: give the nodes the same";
 
-    /// <summary>
-    /// Returns null if this node also accepts the client, or else the error reply. Replicated users are identical on
-    /// all nodes, so the forwarding node's password check is trusted. A login without a password is not trusted,
-    /// because that node may not have applied the entry that gave the user a password.
-    /// </summary>
+    /// <summary>Returns null if this node also accepts the client, or else the error reply.</summary>
     /// <param name="users">This node's users.</param>
     /// <param name="isSameCluster">Whether the forwarding node belongs to this cluster.</param>
     public string? Validate(UserDirectory users, bool isSameCluster)
     {
+        // Never trust a login that lacks a required password: the forwarding node may not yet have applied the entry
+        // that set the password.
         if (users.Find(User) is not { } account || (!account.Rights.NeedsNoPassword && Password.Length == 0))
             return NoPassword(User);
 
         AclRights rights = account.Rights;
+
+        // A user that is replicated through the log is the same on all nodes, so trust the forwarding node's check.
         if (isSameCluster && !users.UsesFile && users.Replicated.TryFind(User, out _))
             return null;
 

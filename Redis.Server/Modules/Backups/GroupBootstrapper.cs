@@ -5,7 +5,9 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Forms a group from new nodes with RAFT.CLUSTER INIT and JOIN, unless they are members already.</summary>
+/// <summary>
+/// Forms a Raft group from new nodes with RAFT.CLUSTER INIT and JOIN, so that a backup can be restored onto them.
+/// </summary>
 internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output)
 {
     private static readonly TimeSpan FormationTimeout = TimeSpan.FromSeconds(60);
@@ -18,7 +20,10 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
     public RaftInfo[] Survey(IReadOnlyList<string> nodes) =>
         WaitFor(nodes, infos => infos.All(info => info.State is "up" or "uninitialized"));
 
-    /// <param name="nodes">The nodes' addresses. Those without a cluster join the others.</param>
+    /// <summary>
+    /// Makes the nodes members of one group, and bootstraps the group if none of them is a member yet.
+    /// </summary>
+    /// <param name="nodes">The nodes' addresses.</param>
     /// <returns>The group's id.</returns>
     /// <exception cref="IOException">A node does not reply, or replies with an error.</exception>
     public string EnsureFormed(IReadOnlyList<string> nodes)

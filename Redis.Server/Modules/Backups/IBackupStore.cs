@@ -4,8 +4,8 @@ namespace Redis.Server.Modules.Backups;
 internal interface IBackupStore
 {
     /// <summary>
-    /// Whether a file gets its name only when it is complete. If not, a killed process may leave a truncated backup,
-    /// beside a marker whose name ends with <see cref="BackupName.Unfinished"/>.
+    /// Whether a file appears only once it is complete. If false, a killed upload may leave a truncated file. Such a
+    /// store keeps an empty marker file (suffix <see cref="BackupName.Unfinished"/>) beside each upload until it ends.
     /// </summary>
     bool IsAtomic { get; }
 
@@ -24,7 +24,9 @@ internal interface IBackupStore
     /// <exception cref="IOException">The file cannot be read, or the transfer fails.</exception>
     void Read(string name, Action<Stream> read);
 
-    /// <summary>Like <see cref="Read"/>, but abandons the transfer when <paramref name="read"/> returns.</summary>
+    /// <summary>
+    /// Reads only as much of a file as <paramref name="read"/> consumes, and abandons the rest of the transfer.
+    /// </summary>
     /// <exception cref="IOException">The file cannot be read.</exception>
     void ReadStart(string name, Action<Stream> read);
 

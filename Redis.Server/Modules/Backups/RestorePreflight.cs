@@ -4,10 +4,10 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The destination of one group of a backup.</summary>
-/// <param name="Group">The group, if it exists already.</param>
+/// <summary>The nodes onto which one Raft group (shard) of a backup is restored.</summary>
+/// <param name="Group">The Raft group that these nodes form; null if they have not formed one yet.</param>
 /// <param name="NamedNodes">
-/// The nodes that the operator named for it. Nodes that are not in a cluster yet will join the group.
+/// The addresses that the operator gave for this group. Nodes that are not in a cluster yet will join the group.
 /// </param>
 internal sealed record RestoreDestination(MappedGroup? Group, IReadOnlyList<string> NamedNodes);
 
@@ -44,14 +44,17 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
                 + "name the nodes of as many groups, with spaces between the groups, and rebalance afterwards");
         }
 
-        // A group that still exists gets its own data back.
+        // A group that still exists gets its own data back. The other saved groups take the remaining destinations in
+        // order.
         Queue<RestoreDestination> others =
             new(Destinations.Where(one => contents.Groups.All(saved => saved.Id != one.Group?.Id)));
         RestoreDestination[] destinations =
             [.. contents.Groups.Select(saved =>
                 Destinations.Find(one => one.Group?.Id == saved.Id) ?? others.Dequeue())];
+
+        // Only a backup of a single group with all slots can be restored without sharding.
         bool needsSharding = contents.Groups is not [{ Slots: [RestoreRun.AllSlots] }];
-        Dictionary<string, RestoreDestination> processes = [];
+        Dictionary<string, RestoreDestination> destinationsByRunId = [];
         foreach ((BackedUpGroup saved, RestoreDestination destination) in contents.Groups.Zip(destinations))
         {
             if (destination.Group is { } group)
@@ -64,7 +67,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
 
                 // A node may have several addresses, so compare its run id.
                 string runId = info.Field("run_id");
-                if (!processes.TryAdd(runId, destination) && processes[runId] != destination)
+                if (!destinationsByRunId.TryAdd(runId, destination) && destinationsByRunId[runId] != destination)
                     throw new IOException($"{node} is named in two groups");
 
                 if (needsSharding && info.IsUninitialized
@@ -80,9 +83,13 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         return destinations;
     }
 
+    /// <summary>
+    /// Returns the existing groups, including those that the named nodes only know of, and then one destination for
+    /// each list of nodes that are in no cluster yet.
+    /// </summary>
     private List<RestoreDestination> FindDestinations()
     {
-        GroupBootstrapper founding = new(request.Access, output);
+        GroupBootstrapper bootstrapper = new(request.Access, output);
         List<(string Id, string[] Members, IReadOnlyList<string> Named)> formed = [];
         List<RestoreDestination> unformed = [];
         foreach (IReadOnlyList<string> nodes in request.Groups)
@@ -91,7 +98,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
                 throw new IOException($"a node is named twice in {string.Join(',', nodes)}");
 
             (string Address, RaftInfo Info)[] members =
-                [.. nodes.Zip(founding.Survey(nodes)).Where(pair => !pair.Second.IsUninitialized)];
+                [.. nodes.Zip(bootstrapper.Survey(nodes)).Where(pair => !pair.Second.IsUninitialized)];
             switch (members.Select(member => member.Info.Field("raft_dbid")).Distinct().ToArray())
             {
                 case []:
@@ -115,6 +122,10 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         ];
     }
 
+    /// <summary>
+    /// Refuses an existing group that replicates from a Redis, has keys that may not be replaced, or lacks the sharding
+    /// that the backup needs.
+    /// </summary>
     private void CheckGroup(MappedGroup group, bool needsSharding)
     {
         string name = $"group {group.Id[..BackupName.ShortIdLength]} ({group.Addresses[0]})";
@@ -122,6 +133,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         if (leader.IsLeader && leader.Field("role") == "slave")
             throw new IOException($"{name} replicates from a Redis: stop that with REPLICAOF NO ONE");
 
+        // INFO keyspace has one line per database: "keys=N,expires=…".
         long keys = leader.Fields.Values.Where(line => line.StartsWith("keys=", StringComparison.Ordinal))
             .Sum(line => long.Parse(line.Split('=', ',')[1], CultureInfo.InvariantCulture));
         if (keys > 0 && !request.Replaces)
@@ -135,9 +147,13 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
     }
 
     /// <summary>
-    /// Checks a node's memory and disk space. All nodes hold the same data, so too little memory would crash them all,
-    /// and again at each restart.
+    /// Checks a node's memory and disk space. Every node of a group loads the same data, so a backup that is too large
+    /// would crash them all, and again at each restart.
     /// </summary>
+    /// <param name="node">The node's address.</param>
+    /// <param name="info">The node's INFO reply.</param>
+    /// <param name="incoming">The memory that the restored data needs, in bytes.</param>
+    /// <param name="size">The size of the group's data in the backup, in bytes.</param>
     private void CheckCapacity(string node, RaftInfo info, long incoming, long size)
     {
         long used = info.Number("used_memory");
@@ -162,6 +178,9 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
             output($"warning: the backup's {InfoText.Human(incoming)} exceed maxmemory of {node}, so writes will be refused");
     }
 
+    /// <summary>
+    /// Queries a node's INFO. If a node that is not required fails, prints a warning and returns null.
+    /// </summary>
     private RaftInfo? AskNode(string node, bool isRequired)
     {
         try

@@ -4,8 +4,8 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="store">The store.</param>
 /// <param name="name">The backup's name.</param>
 /// <param name="isMarked">
-/// Whether the store has a marker file for it: an empty file with the suffix <see cref="BackupName.Unfinished"/>, which
-/// exists during an upload.
+/// Whether the backup's marker file exists. That is an empty file with the suffix <see cref="BackupName.Unfinished"/>,
+/// which is created before an upload and deleted after it.
 /// </param>
 internal sealed class StoredBackup(IBackupStore store, string name, bool isMarked)
 {
@@ -17,16 +17,16 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
 
     public bool HasUnfinishedMarker => isMarked;
 
-    /// <summary>The group in its name, or null.</summary>
+    /// <summary>The short id of the Raft group in the backup's file name; null if the name has none.</summary>
     public string? NamedGroup { get; } = BackupName.GroupOf(name);
 
-    /// <summary>The error from an attempt to read it, or null.</summary>
+    /// <summary>The error from an attempt to read the backup, or null.</summary>
     public Exception? Failure { get; private set; }
 
-    /// <summary>Whether it was found to be corrupt. Other failures may be transient.</summary>
+    /// <summary>Whether the backup was found to be corrupt. Other failures may be transient.</summary>
     public bool IsDamaged => Failure is InvalidDataException;
 
-    /// <summary>The summary; null if the backup cannot be read.</summary>
+    /// <summary>The manifest and other facts from the start of the file; null if the backup cannot be read.</summary>
     public BackupSummary? Summary
     {
         get
@@ -38,7 +38,10 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
         }
     }
 
-    /// <summary>The log position of each group, by short id; null if the backup cannot be read.</summary>
+    /// <summary>
+    /// The log position of each group's snapshot, keyed by the first characters of the group's id (its short id); null
+    /// if the backup cannot be read.
+    /// </summary>
     public IReadOnlyDictionary<string, LogPoint>? Positions
     {
         get
@@ -50,12 +53,13 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
         }
     }
 
-    /// <summary>Whether it is still being written, or its writer was killed.</summary>
+    /// <summary>Whether the backup is still being written, or its writer was killed.</summary>
     public bool IsUnfinished => isMarked && !Verify() && IsDamaged;
 
     /// <summary>
-    /// Whether the backup was written completely. The whole file is read only if a killed process may have truncated
-    /// it: if its marker file still exists, or if it is from a release that wrote no marker files.
+    /// Whether the backup was written completely. An atomic store never shows a partial file. In other stores, the
+    /// absence of a marker file proves completeness, except for old releases, which wrote no markers (and no group in
+    /// the name). In the remaining cases the whole file is read and verified.
     /// </summary>
     public bool IsComplete => store.IsAtomic ? Summary is not null : (!isMarked && NamedGroup is not null) || Verify();
 

@@ -9,8 +9,8 @@ namespace Redis.Server.Modules.Monitoring;
 internal sealed record HttpResource(string Type, byte[] Body);
 
 /// <summary>
-/// The HTTP server on metrics-port: GET /metrics for Prometheus, and GET / for the cluster page. It serves one request
-/// per connection. Protected mode applies as it does to Redis clients.
+/// The HTTP server on metrics-port: GET /metrics for Prometheus, and GET / for a web page with the cluster's status. It
+/// serves one request per connection. Protected mode applies as it does to Redis clients.
 /// </summary>
 internal sealed class MetricsEndpoint(
     PrometheusText metrics, ClusterPage page, ProtectedMode protection, ILogger logger) : IDisposable

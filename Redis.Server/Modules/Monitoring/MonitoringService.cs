@@ -3,7 +3,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>One node's metrics, its HTTP endpoint, and the report that other members request.</summary>
+/// <summary>
+/// Runs a node's monitoring: it collects metrics, serves them over HTTP, and answers other members' requests for this
+/// node's status report, which they show on the cluster web page.
+/// </summary>
 internal sealed class MonitoringService : IModuleService
 {
     private readonly ClientServices _services;
@@ -44,17 +47,20 @@ internal sealed class MonitoringService : IModuleService
         _services.ReplyLatency.RequestSample();
     }
 
-    /// <summary>RAFT.NODE REPORT: this node's <see cref="NodeReport"/> as JSON.</summary>
+    /// <summary>
+    /// RAFT.NODE REPORT: this node's <see cref="NodeReport"/> as JSON. Returns false because the reply is written
+    /// later.
+    /// </summary>
     private bool Report(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         SlowLogEntry[] slowLog = [.. _services.Meter.SlowLog.Entries];
 
-        // The report queries the file system, which must not block the apply thread.
+        // Building the report queries the file system, so keep it off the thread that applies log entries.
         ThreadPool.UnsafeQueueUserWorkItem(_ =>
         {
             byte[] report = JsonSerializer.SerializeToUtf8Bytes(
                 NodeReport.Of(_services, _history, slowLog), ReportJson.Default.NodeReport);
-            _services.Host.ApplyLoop.Complete(client.Requests, late => late.BulkString(report));
+            _services.Host.ApplyLoop.Complete(client.Requests, writer => writer.BulkString(report));
         }, null);
         return false;
     }

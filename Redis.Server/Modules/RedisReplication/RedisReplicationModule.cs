@@ -12,9 +12,15 @@ internal sealed class RedisReplicationModule : ServerModule
     public override void AddOptions(ServerOptions options)
     {
         ReplicationOptions replication = options.Replication;
+
+        // Tell the TLS configuration when replication needs its certificates.
         options.Tls.ModuleUses.Add(() => replication.UsesTls);
     }
 
+    /// <summary>
+    /// Registers the module's replicated state and its two kinds of log entry. "Source" is replication from an upstream
+    /// Redis; "feed" is the command stream for Redis replicas.
+    /// </summary>
     public override void AddState(CommandContext context)
     {
         context.EntryKinds[EntryPayload.Source] = new EntryKind(context.SourceState.Apply, context.SourceState.IsQuick);

@@ -2,7 +2,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Tools;
 
-/// <summary>The subcommands <c>log show</c> and <c>log verify</c>. They change nothing and take no lock.</summary>
+/// <summary>
+/// The command-line tools <c>log show</c> and <c>log verify</c>, which inspect a node's Raft files. They change nothing
+/// and do not lock the data directory.
+/// </summary>
 internal static class LogCommand
 {
     public static Subcommand Subcommand => new("log", "Shows or verifies a node's files.", syntax =>
@@ -13,7 +16,10 @@ internal static class LogCommand
             new Subcommand("verify", "Checks the metadata, log and snapshot of a data directory.", DefineVerify));
     });
 
-    /// <summary>Declares the options that select entries.</summary>
+    /// <summary>
+    /// Declares --command and --grep. The result filters and formats log entries; it is lazy because the arguments are
+    /// parsed later.
+    /// </summary>
     public static Lazy<EntryText> DefineFilter(SubcommandSyntax syntax)
     {
         Lazy<string?> command = syntax.Text("--command", "name", "Only entries with this command.");
@@ -51,6 +57,9 @@ internal static class LogCommand
         return entries is { IsSearch: true, Matches: 0 } ? ExitCode.CommandFailed : ExitCode.Success;
     }
 
+    /// <summary>
+    /// Prints one segment file, or all in a directory. Returns false if there is none or one is unreadable.
+    /// </summary>
     private static bool Show(string path, EntryText entries, TextWriter output)
     {
         try

@@ -2,9 +2,12 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Tools;
 
-/// <summary>What a subcommand gets from the host program, and the entry point that runs one.</summary>
+/// <summary>
+/// The environment of the executable's command-line subcommands (such as <c>log</c>). It also finds and runs a
+/// subcommand by name.
+/// </summary>
 /// <param name="Modules">The modules of this build.</param>
-/// <param name="CreateIsolatedNode">Creates a node that connects to nothing.</param>
+/// <param name="CreateIsolatedNode">Creates a server node that has no network connections.</param>
 /// <param name="Input">Standard input.</param>
 /// <param name="Output">Standard output.</param>
 internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules,

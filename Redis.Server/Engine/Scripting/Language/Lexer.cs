@@ -67,6 +67,7 @@ internal sealed class Lexer(string source, string chunk)
 
     public LuaSyntaxException Error(string message, string? near)
     {
+        // As in Lua, a control character is shown by its code.
         near = near is [< (char)32 or (char)127] ? $"char({(int)near[0]})" : near;
         return new LuaSyntaxException(
             near == null ? $"{chunk}:{Line}: {message}" : $"{chunk}:{Line}: {message} near '{near}'");

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine.Scripting.Language;
 
 /// <summary>
-/// Translates Lua 5.1, the language of Redis scripts, to Lua 5.4, which this server runs. Syntax errors are reported as
-/// in Lua 5.1. This class handles statements; <see cref="Expressions"/> handles expressions and lists the changes.
+/// Translates Lua 5.1, the language of Redis scripts, to Lua 5.4, which this server runs. It is a recursive-descent
+/// parser that copies tokens to the output, and inserts calls to helper functions where the two versions differ. Syntax
+/// errors are reported as in Lua 5.1. This class handles statements; <see cref="Expressions"/> handles expressions.
 /// </summary>
 internal sealed class Translator
 {
@@ -26,6 +27,7 @@ internal sealed class Translator
     /// <summary>The identity helper, which is wrapped around a call to prevent a tail call.</summary>
     public const string ReturnFunction = GeneratedPrefix + "r";
 
+    /// <summary>Declares the implicit 'arg' table that Lua 5.1 gives a variadic function.</summary>
     private const string ArgTable = $"local arg={GeneratedPrefix}a(...);";
 
     private readonly Expressions _expressions;
@@ -40,8 +42,8 @@ internal sealed class Translator
     private FunctionScope Scope => _expressions.Scope;
 
     /// <summary>
-    /// Translates a script to a Lua 5.4 chunk that takes the helper functions of Prelude.lua as arguments and returns
-    /// the script as a function.
+    /// Translates a script to a Lua 5.4 chunk. The chunk takes the helper functions (defined in Prelude.lua) as
+    /// arguments, and returns the script as a function.
     /// </summary>
     /// <param name="source">The Lua 5.1 source, decoded as Latin-1.</param>
     /// <param name="chunk">The chunk name for error messages.</param>
@@ -60,7 +62,10 @@ internal sealed class Translator
         return output.ToString();
     }
 
-    /// <summary>Translates a function's parameter list and body.</summary>
+    /// <summary>
+    /// Translates a function's parameter list and body. Here and below, <paramref name="line"/> is the line of the
+    /// opening keyword, for error messages.
+    /// </summary>
     public void FunctionBody(bool hasSelf, int line)
     {
         Tokens.Enter();
@@ -91,6 +96,8 @@ internal sealed class Translator
         FunctionScope scope = new(Scope, isVariadic);
         names.ForEach(scope.Declare);
         Block(scope);
+
+        // Lua 5.1 provides 'arg' only if the body does not use '...'.
         if (isVariadic && scope is { UsesArg: true, UsesVarargs: false })
             Output.InsertAt(bodyAt, ArgTable);
         TakeClosing("end", "function", line);
@@ -314,8 +321,9 @@ internal sealed class Translator
         }
         else if (first.Kind == OperandKind.Call && !first.IsSourceFunction)
         {
-            // The standard library is implemented in Lua here. A tail call into it would drop the script's frame, and
-            // error messages could not report the script's line.
+            // The callee is not defined by the script, so it may be a library function, and those are written in Lua
+            // here. A tail call would drop the script's stack frame, and an error could not report the script's line.
+            // Wrap the call so that it is no tail call.
             Output.InsertAt(start, ReturnFunction + "(");
             Output.Append(")");
         }
@@ -344,10 +352,12 @@ internal sealed class Translator
         Output.Append(";");
     }
 
+    /// <summary>Copies the current token to the output and advances.</summary>
     private void Copy() => _expressions.Copy();
 
     private string CopyName() => _expressions.CopyName();
 
+    /// <summary>Copies the given symbol, or throws a syntax error if another token comes next.</summary>
     private void Take(string symbol) => _expressions.Take(symbol);
 
     private void TakeClosing(string closing, string opening, int line) =>

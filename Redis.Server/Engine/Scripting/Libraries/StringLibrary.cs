@@ -5,6 +5,11 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>The Lua 5.1 string functions that behave differently in Lua 5.4.</summary>
+/// <remarks>
+/// Scripts are written in Lua 5.1 but run on Lua 5.4. Prelude.lua, which sets up the scripts' environment, builds the
+/// string library from these functions. As in Lua's C API, each function returns the number of results that it pushed.
+/// <c>machine.Charge</c> counts work towards the script's instruction limit, at one instruction per 16 bytes.
+/// </remarks>
 internal sealed class StringLibrary(LuaMachine machine)
 {
     // The default of proto-max-bulk-len, which also limits the strings that commands produce.
@@ -27,6 +32,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         init = init < 0 ? Math.Max(text.Length + init, 0) : Math.Max(init - 1, 0);
         if (init > text.Length)
             init = text.Length; // Lua 5.1 clamps the start position
+        // Search for a substring if the fourth argument ("plain") is set or the pattern has no special characters.
         if (isFind && (lua.IsTrue(4) || pattern.IndexOfAny(Specials) < 0))
         {
             machine.Charge(lua, (text.Length - init) / 16);
@@ -130,6 +136,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         return 2;
     }
 
+    /// <summary>Appends the replacement for one match to the result, expanding %0 to %9.</summary>
     private void Replace(PatternMatch match, ReadOnlySpan<byte> text, ReadOnlySpan<byte> replacement, int start,
         int end)
     {
@@ -152,6 +159,7 @@ internal sealed class StringLibrary(LuaMachine machine)
             }
             else
             {
+                // A negative length means a position capture, "()", whose value is the position itself.
                 (int from, int length) = match.Capture(replacement[i] - '1', start, end);
                 if (length < 0)
                     _result.Write(System.Text.Encoding.ASCII.GetBytes(from.ToString(CultureInfo.InvariantCulture)));
@@ -194,6 +202,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         return 1;
     }
 
+    /// <summary>Pushes a match's captures and returns their number. A position capture is pushed as a number.</summary>
     private static int PushCaptures(LuaThread lua, PatternMatch match, ReadOnlySpan<byte> text, int start, int end,
         bool defaultsToWholeMatch)
     {

@@ -3,16 +3,18 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Scripting.Lua;
 
-/// <summary>
-/// The allocator of one Lua state. A long script pauses at intervals, so that the leader can decide through the log
-/// whether it may continue (the "verdict"). All replicas must pause at the same points. Actual heap usage depends on
-/// earlier scripts and on garbage collection, so it differs between replicas and cannot be used for that. Pauses depend
-/// on <see cref="Charged"/> instead, which deterministically counts the long strings, tables, functions and coroutines
-/// that the script creates.
-/// </summary>
+/// <summary>The memory allocator of one Lua state. It also measures a script's allocations deterministically.</summary>
 /// <remarks>
-/// Short strings (which are interned) and the resizing of tables and stacks depend on the collector, so they are not
-/// charged. A fixed cost per instruction covers them.
+/// <para>
+/// Every replica runs each script. A long script pauses at intervals, and the leader then decides through the log
+/// whether it may continue (the "verdict"). All replicas must pause at the same points.
+/// </para>
+/// <para>
+/// Actual heap usage cannot determine these points: it depends on earlier scripts and on garbage collection, and so
+/// differs between replicas. <see cref="Charged"/> is used instead. It counts the long strings, tables, functions and
+/// coroutines that the script creates. Short strings (which are interned) and the resizing of tables and stacks depend
+/// on the collector, so they are not counted; a fixed cost per instruction covers them.
+/// </para>
 /// </remarks>
 internal sealed unsafe class LuaHeap : IDisposable
 {
@@ -25,11 +27,19 @@ internal sealed unsafe class LuaHeap : IDisposable
     // The allocation size of a 40-byte string with its header. Lua interns strings up to this size.
     private const nuint MaxShortStringSize = 65;
 
-    /// <summary>From this size on, a script pauses before allocating a string, not at the next count hook.</summary>
+    /// <summary>
+    /// A script that is due to pause normally does so at Lua's next instruction-count hook. For a string of this size
+    /// or more, it pauses before the allocation.
+    /// </summary>
     private const nuint LargeString = 1 << 20;
 
     private readonly State* _state;
     private readonly GCHandle _self;
+
+    /// <summary>
+    /// Gives tables, functions and coroutines deterministic addresses, because Lua hashes them by address. Null where
+    /// the platform does not support it.
+    /// </summary>
     private readonly ObjectSpace? _objects = ObjectSpace.TryReserve();
 
     public LuaHeap()
@@ -39,8 +49,12 @@ internal sealed unsafe class LuaHeap : IDisposable
         _state->Owner = GCHandle.ToIntPtr(_self);
     }
 
+    /// <summary>
+    /// When an allocation fails, Lua collects garbage and retries once. This tracks which call is next.
+    /// </summary>
     private enum Attempt
     {
+        /// <summary>The next call is a new allocation, not a retry.</summary>
         First,
 
         /// <summary>The first attempt was failed on purpose, so that Lua collects garbage before the verdict.</summary>
@@ -50,6 +64,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         Refused,
     }
 
+    /// <summary>The allocator's state, in native memory. Lua passes its address to every allocator call.</summary>
     private struct State
     {
         public long Used;
@@ -63,7 +78,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// <summary>The allocator function (lua_Alloc).</summary>
     public static delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> Allocator => &Allocate;
 
-    /// <summary>The allocator's user data pointer, which also serves as a unique address.</summary>
+    /// <summary>The allocator's user data pointer, for lua_newstate.</summary>
     public nint Data => (nint)_state;
 
     /// <summary>The allocated bytes, including garbage. Thread-safe.</summary>
@@ -98,7 +113,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         return _objects?.TryBegin() ?? true;
     }
 
-    /// <summary>Stops placing new objects in the script's <see cref="ObjectSpace"/>.</summary>
+    /// <summary>Stops giving new objects deterministic addresses.</summary>
     public void EndScript() => _objects?.IsActive = false;
 
     /// <summary>Called before a large string is allocated. Returns whether the script is due to pause.</summary>
@@ -121,6 +136,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     private static nint Allocate(nint data, nint block, nuint oldSize, nuint newSize)
     {
         State* state = (State*)data;
+
+        // For a new block, Lua passes the object's type tag in place of the old size.
         if (block == 0)
             return New(state, kind: oldSize, newSize);
         state->Used += (long)newSize - (long)oldSize;
@@ -158,6 +175,10 @@ internal sealed unsafe class LuaHeap : IDisposable
         }
     }
 
+    /// <summary>
+    /// Adds an allocation to <see cref="Charged"/>, and pauses for a verdict before a large string if a pause is due.
+    /// Returns false to fail the allocation.
+    /// </summary>
     private static bool TryCharge(State* state, nuint kind, nuint size)
     {
         bool isLongString = kind == String && size > MaxShortStringSize;

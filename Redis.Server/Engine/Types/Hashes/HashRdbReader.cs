@@ -3,7 +3,7 @@ namespace Redis.Server.Engine;
 /// <summary>Reads a hash in any of its RDB encodings.</summary>
 internal sealed class HashRdbReader(DataOptions options)
 {
-    // A length that exceeds every listpack limit.
+    // A length that exceeds every listpack limit. Passing it as a size forces the hash table encoding.
     private const int OversizedLength = int.MaxValue;
 
     private readonly ListPackReader _listPack = new();
@@ -21,6 +21,7 @@ internal sealed class HashRdbReader(DataOptions options)
         _ => ReadValkeyHash(input),
     };
 
+    /// <summary>Creates an empty hash: a hash table if the fields are too many for a listpack.</summary>
     private HashValue CreateHash(int count)
     {
         HashValue hash = new();
@@ -64,6 +65,7 @@ internal sealed class HashRdbReader(DataOptions options)
 
     private HashValue ReadPackedHash(RdbInput input, PackedReader reader, bool expires)
     {
+        // Skip the earliest expiry, which precedes the listpack. Each field carries its own.
         if (expires)
             _ = input.ReadInt64LittleEndian();
         return UnpackHash(input, input.ReadString(), reader, expires);
@@ -77,7 +79,8 @@ internal sealed class HashRdbReader(DataOptions options)
     {
         HashValue hash = new();
         reader.Reset(bytes);
-        // As in Redis, check value lengths only for a zipmap, which was written without a limit.
+        // As in Redis, long values force a hash table only when the input is a zipmap, because zipmaps were written
+        // without a limit on value length.
         DataOptions limits = reader is ZipMapReader ? options : new DataOptions
         {
             HashMaxListpackEntries = options.HashMaxListpackEntries,
@@ -112,6 +115,7 @@ internal sealed class HashRdbReader(DataOptions options)
         return hash;
     }
 
+    /// <summary>Reads Valkey's format, in which each field is followed by its expiry, negative for none.</summary>
     private HashValue ReadValkeyHash(RdbInput input)
     {
         int count = input.ReadCount();

@@ -5,6 +5,7 @@ internal sealed class SetRdbReader(DataOptions options)
 {
     private readonly ListPackReader _listPack = new();
 
+    /// <summary>Reads a set. Returns null for an empty listpack.</summary>
     public SetValue? Read(RdbInput input, RdbType type, RdbOrigin origin) => type switch
     {
         RdbType.Set => ReadSet(input, origin),
@@ -15,10 +16,13 @@ internal sealed class SetRdbReader(DataOptions options)
     private SetValue ReadSet(RdbInput input, RdbOrigin origin)
     {
         int count = input.ReadCount();
-        // This server's snapshots are loaded with fixed thresholds instead of the configured ones, so that the set gets
-        // the encoding that the writer of the snapshot expects.
+        // A set from this server's own snapshot must regain the encoding that it had when it was saved. The writer
+        // assumes fixed size limits, so use those instead of the configured ones.
         bool isSnapshot = origin == RdbOrigin.Snapshot;
         DataOptions limits = isSnapshot ? SetEncodingField.DefaultLimits : options;
+
+        // A large set starts as a hash table. A small one starts as a listpack (own snapshot) or an intset (other
+        // sources), and Add converts it if necessary.
         SetValue set = count > (isSnapshot ? limits.SetMaxListpackEntries : limits.SetMaxIntsetEntries)
             ? SetValue.CreateTable()
             : isSnapshot ? SetValue.FromMembers(ListPack.Create()) : SetValue.CreateIntegers();

@@ -24,6 +24,7 @@ internal readonly struct ScoreBound : IScoreBound
         _isAfterScore = isAfter;
     }
 
+    /// <summary>Whether an entry with this score sorts before the boundary.</summary>
     public bool IsAbove(double score, scoped ReadOnlySpan<byte> member) =>
         score < _score || (_isAfterScore && score == _score);
 }

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>ZRANGE in all its forms, ZRANGESTORE, ZREMRANGEBY… and the counts.</summary>
+/// <summary>ZRANGE in all its forms, ZRANGESTORE, ZREMRANGEBY…, ZCOUNT and ZLEXCOUNT.</summary>
 internal static class SortedSetRanges
 {
     public static void ZRange(CommandContext context, CommandArgs args) =>
@@ -92,6 +92,9 @@ internal static class SortedSetRanges
         }
     }
 
+    /// <summary>
+    /// Runs a ZRANGE variant. An unspecified kind or a null direction is taken from the command's options.
+    /// </summary>
     private static void Reply(CommandContext context, CommandArgs args, RangeKind kind, bool? isReverse)
     {
         if (!RangeQuery.TryParse(context, args, 1, kind, isReverse, isStored: false, out RangeQuery query)

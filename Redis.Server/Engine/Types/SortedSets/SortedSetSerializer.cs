@@ -1,6 +1,10 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Serializes sorted sets as RDB, as commands and into a digest.</summary>
+/// <summary>Serializes sorted sets as RDB, as ZADD commands, and into a digest of the data set.</summary>
+/// <remarks>
+/// A large set is written incrementally: the methods return an iterator that writes a part per step, and whose bool
+/// values mean nothing. They return null for a small set (a listpack), which needs no steps.
+/// </remarks>
 internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
 {
     public static SortedSetSerializer Instance { get; } = new();
@@ -19,6 +23,8 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         }
 
         output.Length((ulong)value.Count);
+
+        // DUMP must produce the same bytes as Redis, which writes the highest score first.
         return dialect.IsDump ? WriteFromHighest(value.Table!, output) : WriteMembers(value.Table!.Members, output);
     }
 

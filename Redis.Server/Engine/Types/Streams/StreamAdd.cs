@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>XADD. The entry's id comes from the client, from cluster time, or partly from each.</summary>
+/// <summary>
+/// XADD. An auto-generated id uses cluster time (the leader's timestamp in the log entry), so that it is the same on
+/// every node. "Producer" refers to the IDMP and IDMPAUTO options, which make a retried XADD idempotent.
+/// </summary>
 internal static class StreamAdd
 {
     /// <summary>How much of the new entry's id the client gave.</summary>
@@ -20,6 +23,9 @@ internal static class StreamAdd
     {
         StreamTrimArguments options = default;
         Addition addition = default;
+
+        // Parse the options, up to the id. TryRead returns true if it consumed an option, and sets hasFailed after an
+        // error reply.
         int at = 2;
         while (at < args.Count && args[at] is not [(byte)'*'])
         {
@@ -39,6 +45,8 @@ internal static class StreamAdd
 
         if (at < args.Count && !TryId(context, args[at], out addition.Id, out addition.Given))
             return;
+
+        // Only an upstream Redis that this cluster replicates from may combine IDMP with an explicit id.
         if (addition.Producer.IsSpecified && addition.Given != Given.Nothing && !context.IsFromSource)
         {
             context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"u8);
@@ -65,6 +73,7 @@ internal static class StreamAdd
             return;
         }
 
+        // For IDMPAUTO, derive the idempotency id from the fields and values.
         addition.Producer.Complete(pairs, context.Version);
         if (addition.Producer.IsSpecified && addition.Given == Given.Nothing
             && TryReplyDuplicate(context, stream?.Producers, addition.Producer))
@@ -109,13 +118,16 @@ internal static class StreamAdd
     }
 
     /// <summary>
-    /// Detects a duplicate and replies with the original entry's id. A command replicated from an upstream Redis always
-    /// counts as a duplicate, because Redis propagates an XADD without an explicit id only if it added nothing.
+    /// Returns whether the XADD is a duplicate, and replies with the original entry's id if that is known. An XADD that
+    /// comes from an upstream Redis and gets here is always a duplicate: had it added an entry, Redis would have
+    /// propagated it with an explicit id.
     /// </summary>
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
         ProducerArguments producer)
     {
         StreamId earlier = default;
+
+        // LegacyId is the IDMPAUTO id as release 0.2.0 computed it, which the stream may still hold.
         bool exists = producers is not null
             && (producers.TryFind(producer.Name, producer.Id, context.Now, out earlier)
                 || (!producer.LegacyId.IsEmpty
@@ -144,7 +156,8 @@ internal static class StreamAdd
     }
 
     /// <summary>
-    /// Completes the id from the last id and cluster time. Returns false if it is not greater than the last id.
+    /// Generates the parts of the id that the client left out. Returns false if the id is not greater than the stream's
+    /// last id.
     /// </summary>
     private static bool TryComplete(ref StreamId id, Given given, StreamId last, long now)
     {
@@ -157,6 +170,7 @@ internal static class StreamAdd
         return id > last;
     }
 
+    /// <summary>The parsed id and options of one XADD.</summary>
     private ref struct Addition
     {
         public StreamId Id;

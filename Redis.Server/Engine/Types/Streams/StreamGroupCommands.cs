@@ -192,12 +192,16 @@ internal static class StreamGroupCommands
         return true;
     }
 
-    /// <summary>Caps ENTRIESREAD at the number of entries ever added. Redis before 8 accepts any value.</summary>
+    /// <summary>
+    /// Caps ENTRIESREAD at the number of entries ever added, as Redis 8 does. Earlier versions of Redis accept any
+    /// value, and so does this server when it emulates their replies.
+    /// </summary>
     private static long ClampEntriesRead(CommandContext context, StreamValue stream, long entriesRead) =>
         context.UsesRedis88Replies && entriesRead != StreamGroup.UnknownCount
             && (ulong)entriesRead > (ulong)stream.EntriesAdded
             ? stream.EntriesAdded : entriesRead;
 
+    /// <summary>Replies that the key must exist. Always returns false, so that it can be used in a condition.</summary>
     private static bool FailMissingKey(CommandContext context)
     {
         context.Reply.Error(

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>How deleting an entry affects the groups in which it is pending.</summary>
+/// <summary>How deleting a stream entry affects the consumer groups in which it is pending.</summary>
 internal enum StreamReferences
 {
     /// <summary>KEEPREF: the entry stays in the pending lists.</summary>
@@ -14,8 +14,8 @@ internal enum StreamReferences
 }
 
 /// <summary>
-/// Deletes entries according to a <see cref="StreamReferences"/> policy, and records the changes so that they can be
-/// propagated to external Redis replicas.
+/// Deletes stream entries according to a <see cref="StreamReferences"/> policy. It reports the changes to
+/// <c>context.Effects</c>, which propagates them to Redis replicas if there are any.
 /// </summary>
 internal static class StreamDeletion
 {

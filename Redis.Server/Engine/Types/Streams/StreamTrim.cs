@@ -9,13 +9,13 @@ internal readonly record struct StreamTrim
     /// <summary>The lowest id to keep.</summary>
     public StreamId MinId { get; private init; }
 
-    /// <summary>Whether only whole nodes are removed (~).</summary>
+    /// <summary>Whether "~" was given: only whole nodes (blocks of entries) are removed.</summary>
     public bool IsApproximate { get; private init; }
 
     /// <summary>The most entries to remove, or 0 for no limit.</summary>
     public long Limit { get; private init; }
 
-    /// <summary>How trimming treats the groups' pending references.</summary>
+    /// <summary>KEEPREF, DELREF or ACKED: how to treat entries that are pending in a consumer group.</summary>
     public StreamReferences References { get; init; }
 
     public static StreamTrim ByLength(long maxLength, bool isApproximate = false, long limit = 0) =>

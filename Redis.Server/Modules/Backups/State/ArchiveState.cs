@@ -4,9 +4,11 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>How far the log is archived.</summary>
+/// <summary>How far the Raft log has been copied to the backup store, for point-in-time recovery.</summary>
 /// <param name="Last">The last entry that a leader has stored and verified.</param>
-/// <param name="Gaps">How many gaps the archive has had.</param>
+/// <param name="Gaps">
+/// How many gaps the archive has had. A gap arises when entries are compacted before they are archived.
+/// </param>
 /// <param name="GapFrom">The timestamp at which the latest gap begins; 0 if there was none.</param>
 /// <param name="GapTo">The timestamp at which it ends.</param>
 internal sealed record ArchiveCheckpoint(LogPoint Last, long Gaps, long GapFrom, long GapTo)
@@ -15,7 +17,8 @@ internal sealed record ArchiveCheckpoint(LogPoint Last, long Gaps, long GapFrom,
 }
 
 /// <summary>
-/// The replicated checkpoint of <see cref="LogArchiver"/>. Apply thread only, except for <see cref="Current"/>.
+/// Holds the checkpoint of <see cref="LogArchiver"/> as replicated state, so that a new leader continues archiving
+/// where the previous one stopped. Only the thread that applies entries may use it, except for <see cref="Current"/>.
 /// </summary>
 internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
 {
@@ -37,8 +40,9 @@ internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// A cluster that was bootstrapped from another cluster's snapshot must not inherit that cluster's checkpoint. A
-    /// checkpoint that is not before the current entry can only be inherited, so it is discarded.
+    /// Discards a checkpoint that came from another cluster, as happens when this cluster was bootstrapped from that
+    /// cluster's snapshot. This cluster's own checkpoints always precede the entry being applied, so a checkpoint at or
+    /// after that entry is foreign.
     /// </summary>
     public void OnTermBegan()
     {

@@ -7,8 +7,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Serves one external replica after SYNC or PSYNC: a snapshot, unless the backlog allows a partial resync, and then
-/// the command stream.
+/// Serves one Redis replica after SYNC or PSYNC. It sends a snapshot, unless the backlog allows a partial resync, and
+/// then the feed (the stream of write commands in Redis's replication format).
 /// </summary>
 /// <param name="client">The replica's connection.</param>
 /// <param name="replicas">The node's replicas and their replication stream.</param>
@@ -35,10 +35,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         : HostPort.TryParse(client.Session.Address, out string host, out _) ? host
         : client.Session.Address;
 
-    /// <summary>When its last message arrived (<see cref="Environment.TickCount64"/>).</summary>
+    /// <summary>When the replica's last message arrived (<see cref="Environment.TickCount64"/>).</summary>
     public long LastReceivedAt { get; private set; } = Environment.TickCount64;
 
-    /// <summary>Whether it wants only an RDB file (SYNC after REPLCONF rdb-only).</summary>
+    /// <summary>Whether the replica wants only an RDB file (SYNC after REPLCONF rdb-only).</summary>
     public bool WantsOnlyRdb => _description.IsRdbOnly && replicationId is null;
 
     /// <summary>Serves the replica until either side closes the connection.</summary>
@@ -79,11 +79,14 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         }
 
         Backlog backlog = replicas.Backlog;
+
+        // The replica may hold an id that FullSyncAsync derived from the feed's id. Map it back to the feed's id.
         string? resolvedId = replicationId is null ? null
             : DerivedReplicationId.Resolve(replicationId, offset, backlog.ReplicationId);
         if (resolvedId is not null)
             await replicas.WaitForOffsetAsync(resolvedId, offset, cancellation).ConfigureAwait(false);
 
+        // Try a partial resync. If the backlog lacks that position, do a full sync.
         BacklogReader? resumed = resolvedId is null ? null : backlog.Open(resolvedId, offset);
         using (BacklogReader reader = resumed ?? backlog.Open(backlog.ReplicationId, backlog.End)
             ?? throw new IOException("the feed has ended"))
@@ -124,9 +127,9 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         _description.State = ReplicaState.Copying;
         if (_description.Content != CopyContent.Everything)
         {
-            RdbReader start = new(snapshot, new DataOptions());
-            start.ReadPreamble();
-            await SendFileAsync(transport, WithoutKeys(start.Extras), cancellation).ConfigureAwait(false);
+            RdbReader preamble = new(snapshot, new DataOptions());
+            preamble.ReadPreamble();
+            await SendFileAsync(transport, WithoutKeys(preamble.Extras), cancellation).ConfigureAwait(false);
         }
         else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await WaitAsync(
             Task.Run(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation),
@@ -139,6 +142,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             await SendFileAsync(transport, snapshot, cancellation).ConfigureAwait(false);
         }
 
+        // Give the client time to close the connection first.
         await Task.Delay(CloseDelay, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
@@ -156,14 +160,15 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     }
 
     /// <summary>
-    /// Performs a full sync. The reader is opened first, so it retains the commands that follow the snapshot.
+    /// Performs a full sync. The caller opens <paramref name="reader"/> before the snapshot is taken, so that the
+    /// backlog retains the commands that follow the snapshot.
     /// </summary>
     private async Task FullSyncAsync(Transport transport, BacklogReader reader, CancellationToken cancellation)
     {
         using Stream snapshot = await TakeSnapshotAsync(transport, cancellation).ConfigureAwait(false);
-        RdbReader start = new(snapshot, new DataOptions());
-        start.ReadPreamble();
-        if (ReplicaFeed.Find(start.Extras) is not { } position || position.ReplicationId != reader.ReplicationId
+        RdbReader preamble = new(snapshot, new DataOptions());
+        preamble.ReadPreamble();
+        if (ReplicaFeed.Find(preamble.Extras) is not { } position || position.ReplicationId != reader.ReplicationId
             || position.Offset < reader.Offset)
         {
             throw new IOException("the data was replaced meanwhile"); // the replica retries
@@ -173,13 +178,16 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         reader.Offset = position.Offset;
         _description.State = ReplicaState.Copying;
         bool hasKeys = _description.Content == CopyContent.Everything;
+
+        // Some state does not fit into the RDB file. It is sent as commands after the file: the supplement.
         bool hasSupplement = hasKeys && !_description.IsRdbOnly
             && replicas.GroupVersion >= GroupVersion.ReplicatedFieldExpiries
             && await ParseAsync(() => FullSyncSupplement.IsNeeded(snapshot)).ConfigureAwait(false);
         if (replicationId is not null)
         {
-            // The supplement is the commands that follow the RDB file, for state that the file cannot hold. The replica
-            // counts them as part of the stream, so announce an offset that is lower by their length.
+            // The replica counts the supplement as part of the stream. So measure the supplement with a dry run, and
+            // announce an offset that is lower by its length. Also announce a derived replication id, so that a replica
+            // that disconnects within the supplement cannot get a partial resync.
             long length = hasSupplement ? await ParseAsync(() => SendSupplement(_ => { })).ConfigureAwait(false) : 0;
             string id = length > 0
                 ? DerivedReplicationId.Derive(position.ReplicationId, position.Offset) : position.ReplicationId;
@@ -187,7 +195,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             await SendAsync(transport, reply).ConfigureAwait(false);
         }
 
-        using Stream file = hasKeys ? snapshot : WithoutKeys(start.Extras);
+        using Stream file = hasKeys ? snapshot : WithoutKeys(preamble.Extras);
         await SendFileAsync(transport, file, cancellation).ConfigureAwait(false);
         if (hasSupplement)
             await Task.Run(() => SendSupplement(BlockingSend(transport)), cancellation).ConfigureAwait(false);
@@ -238,6 +246,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         return await work.ConfigureAwait(false);
     }
 
+    /// <summary>Builds an RDB file without keys. It has the function libraries if the replica asked for them.</summary>
     private MemoryStream WithoutKeys(RdbExtras all)
     {
         RdbExtras kept = [];

@@ -4,13 +4,16 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>
-/// The external replicas of this node. The cluster produces the replication stream (the feed) only during a lease.
-/// While replicas are connected, this node asks the leader to renew that lease.
-/// </summary>
+/// <summary>Tracks the Redis replicas (PSYNC clients, not Raft followers) that are connected to this node.</summary>
+/// <remarks>
+/// The replicas receive the feed: the stream of write commands in Redis's replication format. The cluster produces the
+/// feed only until a deadline, the lease, which a log entry sets. While replicas are connected, this node periodically
+/// asks the leader to renew the lease.
+/// </remarks>
 internal sealed class Replicas : IDisposable
 {
-    // Each renewal also sends replicas a command. By default a replica disconnects after a minute of silence.
+    // Each renewal also sends the replicas a command, which serves as a keepalive: by default a replica disconnects
+    // after a minute of silence.
     private static readonly TimeSpan RenewalInterval = TimeSpan.FromSeconds(10);
 
     // How long the feed continues after the last renewal, so that replicas can reconnect with a partial resync.
@@ -49,6 +52,7 @@ internal sealed class Replicas : IDisposable
 
     public SnapshotManager Snapshots { get; }
 
+    /// <summary>The feature level that all members of the Raft group support.</summary>
     public int GroupVersion => _self.GroupVersion;
 
     public ReplicaFeed Feed { get; }
@@ -110,9 +114,11 @@ internal sealed class Replicas : IDisposable
 
         for (TimeSpan waited = default; waited < WaitTimeout; waited += PollInterval)
         {
+            // The backlog has a replication id only while the feed is running.
             if (Backlog.ReplicationId.Length > 0)
                 return null;
 
+            // Request a lease once per second.
             if (waited.Ticks % TimeSpan.TicksPerSecond == 0)
                 await RenewLeaseAsync().ConfigureAwait(false);
 

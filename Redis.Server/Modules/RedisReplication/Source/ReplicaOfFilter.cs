@@ -3,15 +3,16 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>
-/// Screens REPLICAOF requests. If the cluster has replicated from a Redis, the Sentinels that monitor that Redis regard
-/// the cluster as one of its replicas. They may promote the cluster, but must not point it at another master, which
-/// would replace its data. Runs on network threads.
-/// </summary>
+/// <summary>Refuses REPLICAOF requests that would harm the cluster. Runs on network threads.</summary>
+/// <remarks>
+/// Once the cluster has replicated from a Redis, the Sentinels that monitor that Redis regard the cluster as one of its
+/// replicas. A Sentinel may promote the cluster (REPLICAOF NO ONE). It may not point the cluster at another master,
+/// because that would replace the cluster's data. Nobody may point the cluster at one of its own members.
+/// </remarks>
 internal sealed class ReplicaOfFilter(
     IConsensus consensus, NodeIdentity identity, NodeClient nodes, ServerOptions options, ILogger logger)
 {
-    // Sentinels retry every ten seconds, so the warning is logged once an hour.
+    // In milliseconds. Sentinels retry every ten seconds, so the warning is limited to once an hour.
     private const long WarningInterval = 3600_000;
 
     // Sentinel names its connections sentinel-ID-PURPOSE.
@@ -78,7 +79,8 @@ internal sealed class ReplicaOfFilter(
     }
 
     /// <summary>
-    /// Whether an address is obviously a member's. <see cref="LoopDetection"/> detects other loops on connecting.
+    /// Whether an address is recognizably that of a cluster member. A member under another name is detected later, in
+    /// the replication handshake (<see cref="LoopDetection"/>).
     /// </summary>
     private bool IsMember(string address) =>
         GroupView.Of(consensus, identity).LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
