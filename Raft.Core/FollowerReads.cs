@@ -7,6 +7,7 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class FollowerReads(RaftState state)
 {
+    // Batches of reads that have their read index: the batch's highest read id, and the index that it waits for.
     private readonly RingBuffer<(long ReadId, long Index)> _confirmed = new();
 
     /// <summary>
@@ -15,10 +16,13 @@ internal sealed class FollowerReads(RaftState state)
     /// </summary>
     private long _requestId = state.Random.NextInt64(long.MaxValue / 2);
 
+    // Read ids ascend. These are the highest id that is registered, that a sent request covers, and that has a read
+    // index.
     private long _lastRegistered;
     private long _lastSent;
     private long _lastConfirmed;
     private TimeSpan _sentAt;
+    // Set when the leader replies that this server has lost its disk. The next tick then fails the reads.
     private bool _mustFail;
 
     /// <summary>Whether a request is outstanding.</summary>
@@ -28,7 +32,10 @@ internal sealed class FollowerReads(RaftState state)
 
     public void Register(long readId) => _lastRegistered = readId;
 
-    /// <summary>Requests a read index for the waiting reads, unless a request is outstanding.</summary>
+    /// <summary>
+    /// Requests a read index for the waiting reads, unless a request is outstanding. An idle leader sends fewer
+    /// heartbeats, so followers give it a longer timeout (the idle timeout). A read cancels that extension.
+    /// </summary>
     public void RequestReadIndex()
     {
         if (!IsRequestPending && _lastRegistered > _lastConfirmed)
@@ -40,27 +47,28 @@ internal sealed class FollowerReads(RaftState state)
         }
     }
 
-    /// <summary>
-    /// Resends the read-index request in three cases. The request or its reply may have been lost. An idle leader is
-    /// suspected to have failed, and the request makes it contact the voters. Or confirmed reads have waited for
-    /// entries for an election timeout: the leader may have found this server's disk wiped, and then sends no entries
-    /// but says so in its reply.
-    /// </summary>
+    /// <summary>Called on every tick. Resends the read-index request where necessary.</summary>
     public void Periodic()
     {
-        // Fail the reads on a tick rather than on the reply, or a host that retries at once would busy-loop.
+        // Fail the reads here rather than in Receive. Otherwise an application that retries at once would busy-loop.
         if (_mustFail && Fail())
             state.Callbacks.ReadsFailed();
 
+        // Confirmed reads have waited an election timeout for their entries. If the leader has found that this server
+        // lost its disk, it sends no more entries. Ask again, because the reply would say so.
         if (_confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout)
             Send();
 
+        // The request or its reply may have been lost. Also resend while this server suspects that an idle leader has
+        // failed, because the request makes a live leader contact the voters.
         if ((IsRequestPending || state.IsProbingLeader) && state.Now - _sentAt >= state.Options.HeartbeatInterval)
             Send();
     }
 
     public void Receive(int from, in ReadIndexReply reply)
     {
+        // A negative index confirms nothing. Wiped means that this server has lost its disk; after any other negative
+        // value the request is resent.
         _mustFail |= reply.Index == ReadIndexReply.Wiped && from == state.Leader && reply.ReadId == _requestId;
         if (IsRequestPending && from == state.Leader && reply.Term == state.Term && reply.ReadId == _requestId
             && reply.Index >= 0)
@@ -71,6 +79,7 @@ internal sealed class FollowerReads(RaftState state)
         }
     }
 
+    /// <summary>Releases the reads whose read index has been passed to the state machine.</summary>
     public void Release()
     {
         while (_confirmed.Count > 0 && _confirmed[0].Index <= state.Delivered)

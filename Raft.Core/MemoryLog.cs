@@ -7,6 +7,7 @@ namespace Raft.Core;
 public sealed class MemoryLog : IRaftLog
 {
     private LogEntry[] _entries = new LogEntry[16];
+    // The array position of the oldest entry. Compaction advances it.
     private int _first;
     private int _count;
 

@@ -1,14 +1,14 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Decides which entries the leader may send to witnesses. A witness stores entry ids without payloads. It refuses to
-/// vote for a candidate that lacks its last entry, yet cannot supply that entry, so a witness that is ahead of the
-/// surviving voters would block every election.
+/// Decides which entries the leader may send to witnesses. A witness votes, but stores only entry ids, without
+/// payloads. Suppose that only the leader and a witness have an entry, and the leader fails. The witness refuses to
+/// vote for any candidate that lacks the entry, yet cannot supply the entry, so it blocks every election.
 /// </summary>
 /// <remarks>
-/// An entry is therefore sent to witnesses only once it is durable on every non-witness voter that is not lagging, so
-/// that any of those voters can win an election. A voter that is disconnected, or lags for an election timeout, is no
-/// longer waited for and cannot win until it has caught up.
+/// An entry is therefore sent to witnesses only once it is durable on the full (non-witness) voters, so that any of
+/// them can win an election. The leader stops waiting for a voter that is disconnected, or has lagged for an election
+/// timeout. Such a voter cannot win until it has caught up.
 /// </remarks>
 internal sealed class WitnessReplication(RaftState state)
 {
@@ -18,9 +18,11 @@ internal sealed class WitnessReplication(RaftState state)
     public long Limit()
     {
         long limit = state.Synced;
+        // The highest index that is committed, or is stored on a responsive full voter that is not being removed.
         long heldByRemainingVoter = state.Committed;
         foreach (Peer peer in state.Leadership!.Peers)
         {
+            // IsWiped means that the peer has lost its disk.
             if (!peer.IsVoter || peer.IsWitness || peer.IsWiped || peer.IsDisconnected)
                 continue;
 
@@ -28,6 +30,9 @@ internal sealed class WitnessReplication(RaftState state)
             if (isResponsive && peer.Vote != MemberVote.Outgoing)
                 heldByRemainingVoter = Math.Max(heldByRemainingVoter, peer.Match);
 
+            // Lag is measured in rounds. A round's target is the leader's last index when the round begins, and
+            // reaching it begins the next round. A voter is lagging if its current round has lasted an election
+            // timeout.
             if (isResponsive && peer.Match >= peer.CatchUpTarget)
                 peer.BeginCatchUpRound(state.Log.Last.Index, state.Now);
 

@@ -14,6 +14,7 @@ internal static partial class LibC
     /// <summary>POSIX_FADV_DONTNEED for <see cref="Advise"/>: drops clean pages from the page cache.</summary>
     public const int DoNotNeed = 4;
 
+    // In this order: LOCK_EX, LOCK_NB, O_RDONLY, O_CLOEXEC, EINTR and POLLIN.
     private const int LockExclusively = 2;
     private const int DoNotWait = 4;
     private const int OpenReadOnly = 0;
@@ -31,8 +32,10 @@ internal static partial class LibC
     [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Link(string path, string name);
 
+    /// <summary>Calls fdatasync. Returns 0, or -1 with errno set.</summary>
     public static nint DataSync(SafeFileHandle file) => Uninterrupted(static file => DataSyncOnce(file), file);
 
+    /// <summary>Calls fsync. Returns 0, or -1 with errno set.</summary>
     public static nint Sync(SafeFileHandle file) => Uninterrupted(static file => SyncOnce(file), file);
 
     /// <summary>
@@ -41,13 +44,14 @@ internal static partial class LibC
     /// </summary>
     public static nint FullSync(SafeFileHandle file)
     {
+        // F_FULLFSYNC, EINVAL, ENOTTY and ENOTSUP on macOS.
         const int fullSync = 51, invalid = 22, notForDevice = 25, notSupported = 45;
         nint result = Uninterrupted(static file => Control(file, fullSync, 0), file);
         return result < 0 && Marshal.GetLastPInvokeError() is invalid or notForDevice or notSupported
             ? Sync(file) : result;
     }
 
-    /// <summary>Opens a directory, to sync it.</summary>
+    /// <summary>Opens a directory, to sync it. Returns the file descriptor, or -1 with errno set.</summary>
     public static nint OpenToRead(string path) => Uninterrupted(static path => Open(path, OpenReadOnly), path);
 
     /// <summary>
@@ -80,6 +84,7 @@ internal static partial class LibC
     /// <summary>Whether the file is known to have exactly one hard link. Linux only.</summary>
     public static bool HasSingleLink(SafeFileHandle file)
     {
+        // AT_EMPTY_PATH and STATX_NLINK.
         const int atEmptyPath = 0x1000, links = 4;
         Span<uint> status = stackalloc uint[64]; // struct statx: [0] is stx_mask, [4] is stx_nlink
         return Status(file, "", atEmptyPath, links, status) == 0 && (status[0] & links) != 0 && status[4] == 1;
@@ -91,9 +96,11 @@ internal static partial class LibC
     /// </summary>
     public static bool IsOpenExclusively(SafeFileHandle file)
     {
+        // F_SETSIG, SIGURG, F_SETLEASE, F_WRLCK and F_UNLCK.
         const int setSignal = 10, sigUrg = 23, setLease = 1024, write = 1, none = 2;
 
-        // An open during the lease raises a signal. Select SIGURG, because the default SIGIO would kill this process.
+        // If someone opens the file during the lease, the kernel signals this process. The default signal, SIGIO, would
+        // kill it, so select the harmless SIGURG first. Then take the lease, and release it at once.
         return Control(file, setSignal, sigUrg) == 0 && Control(file, setLease, write) == 0
             && Control(file, setLease, none) == 0;
     }

@@ -1,9 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The files that a member writes when its state differs from the majority's: an empty marker file, so that a restart
-/// does not put the wrong state back into service, and copies of its files for diagnosis. There is one set of copies,
-/// so repeated divergence cannot fill the disk.
+/// The files that a member writes when it finds that its state differs from the majority's. An empty marker file keeps
+/// a restart from putting the wrong state back into service. Copies of the snapshot and the log are kept for diagnosis.
+/// New copies replace the old ones, so repeated divergence cannot fill the disk.
 /// </summary>
 internal sealed class DivergenceFiles(RaftReplica replica)
 {
@@ -13,8 +13,8 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     private const int SnapshotTimeoutMilliseconds = 60_000;
     private const int PollMilliseconds = 10;
 
-    // Copying needs this many times the size of the snapshot and the log as free space: the copies, the saved state
-    // and the leader's snapshot must all fit, and the log must still be able to grow.
+    // Copying requires free space of this many times the combined size of the snapshot and the log. The copies, the
+    // exported in-memory state and the leader's snapshot must all fit, and the log must still be able to grow.
     private const int SpaceFactor = 5;
 
     public string Folder => Files.Directory.PathOf(FolderName);
@@ -44,8 +44,9 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     }
 
     /// <summary>
-    /// Copies the snapshot and the log. Then saves the state in memory beside the copies, because the fault may exist
-    /// only there; a forced recovery needs the node's own snapshot and log unchanged. Blocks the calling thread.
+    /// Copies the snapshot and the log into <see cref="Folder"/>. Then exports the in-memory state too, because the
+    /// fault may exist only in memory. The export also goes into that folder, because a forced recovery needs the
+    /// node's own snapshot and log unchanged. Blocks the calling thread.
     /// </summary>
     /// <exception cref="IOException">The copies are incomplete.</exception>
     public void Preserve()
@@ -65,9 +66,9 @@ internal sealed class DivergenceFiles(RaftReplica replica)
 
         long deadline = Platform.TickCount + SnapshotTimeoutMilliseconds;
         WaitUntil(() => !replica.Snapshots.IsInProgress, deadline);
-        Task<string?> taking = replica.Snapshots.ExportAsync(Path.Combine(Folder, StateName));
-        WaitUntil(() => taking.IsCompleted, deadline);
-        if (taking.Result is { } failure)
+        Task<string?> export = replica.Snapshots.ExportAsync(Path.Combine(Folder, StateName));
+        WaitUntil(() => export.IsCompleted, deadline);
+        if (export.Result is { } failure)
             throw new IOException($"no snapshot was taken: {failure}");
 
         Disk.SyncDirectory(Folder);

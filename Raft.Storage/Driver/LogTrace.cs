@@ -2,7 +2,10 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>Traces how the log grows, is compacted and is synced. Used under the consensus lock.</summary>
+/// <summary>
+/// Writes debug trace lines when the Raft log grows, is compacted or is synced. Not thread-safe: the caller holds the
+/// lock that guards the Raft state.
+/// </summary>
 internal sealed class LogTrace(RaftTracing tracing)
 {
     private EntryId _base;

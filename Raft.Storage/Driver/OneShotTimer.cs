@@ -1,6 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
-/// <summary>A timer that fires once each time it is set. Used under the consensus lock.</summary>
+/// <summary>
+/// A timer that fires once each time it is set. It is not thread-safe: callers hold the consensus lock, which guards
+/// the node's Raft state.
+/// </summary>
 /// <param name="time">Provides the timer.</param>
 /// <param name="onDue">Called outside the lock. It must call <see cref="OnFired"/> under the lock.</param>
 internal sealed class OneShotTimer(TimeProvider time, Action onDue)
@@ -21,6 +24,7 @@ internal sealed class OneShotTimer(TimeProvider time, Action onDue)
             _timer.Change(delay, Timeout.InfiniteTimeSpan);
     }
 
+    /// <summary>Records that the timer has fired, so that it can be set again.</summary>
     public void OnFired() => _isSet = false;
 
     /// <summary>Disposes of the timer. A callback that has begun still runs.</summary>

@@ -14,7 +14,8 @@ namespace Raft.Storage;
 public interface IDurableStateMachine<TResult> : IStateMachine<TResult>
 {
     /// <summary>
-    /// Returns the checkpoint that the database holds, or null if it is empty. Called when the node starts.
+    /// Returns the checkpoint that was last stored by <see cref="Commit"/>, or null if the database is empty. The node
+    /// calls this when it starts, to learn which entries the database already has.
     /// </summary>
     string? ReadCheckpoint();
 
@@ -31,7 +32,8 @@ public interface IDurableStateMachine<TResult> : IStateMachine<TResult>
     /// the node packs the files afterwards, on another thread. An exception fails only this snapshot.
     /// </summary>
     /// <param name="directory">
-    /// An empty directory within the node's own, so immutable files can be hard-linked. The node deletes it.
+    /// An empty directory inside the node's data directory, so that immutable files can be hard-linked into it. The
+    /// node deletes it afterwards.
     /// </param>
     void SaveFiles(string directory);
 

@@ -22,7 +22,7 @@ internal sealed class StagingDirectory : IDisposable
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
-            // A leftover only takes space. The next start tries again.
+            // A leftover directory only takes space. The node tries to delete it again at its next start.
         }
     }
 

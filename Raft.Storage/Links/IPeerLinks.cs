@@ -3,7 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The links to the other members, as consensus uses them. All methods except Flush need the consensus lock.
+/// The network links through which Raft sends to the other members. All methods except Flush must be called under the
+/// consensus lock, which guards the node's Raft state.
 /// </summary>
 internal interface IPeerLinks
 {
@@ -23,7 +24,9 @@ internal interface IPeerLink
     /// <summary>The queue for outgoing frames. While it is null they are dropped, and Raft retries.</summary>
     IFrameQueue? Queue { get; }
 
-    /// <summary>Routes large appends to a second connection.</summary>
+    /// <summary>
+    /// Routes large AppendEntries messages to a second connection, so that they do not delay heartbeats.
+    /// </summary>
     LongAppends Appends { get; }
 
     /// <summary>
@@ -37,7 +40,8 @@ internal interface IPeerLink
 }
 
 /// <summary>
-/// A connection that sends large frames in order, at most once. If it ends, its queued frames are lost.
+/// A separate connection (a lane) for large frames. It sends them in order, at most once. If it ends, its queued frames
+/// are lost.
 /// </summary>
 internal interface IFrameLane : IDisposable
 {

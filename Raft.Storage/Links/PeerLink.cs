@@ -7,6 +7,9 @@ namespace Raft.Storage.LowLevel;
 /// The outbound link to one other node. It reconnects until it is disposed, and drops messages while it is
 /// disconnected, because Raft retries. It tries several candidate addresses; the handshake shows which node answers.
 /// </summary>
+/// <remarks>
+/// Large frames use a second connection (a lane), so that they do not delay the heartbeats on the main connection.
+/// </remarks>
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerLink : IPeerLink, IDisposable
 {
@@ -14,10 +17,10 @@ public sealed class PeerLink : IPeerLink, IDisposable
     // reached only if the peer does not read and Raft's flow control fails.
     private const int MaxQueuedBytes = 256 * 1024 * 1024;
 
-    // Twice the default size limit of an append with ordinary entries.
+    // An append of this size uses the second connection. It is twice Raft's default size limit for an append.
     private const int LongAppendBytes = 4 * 1024 * 1024;
 
-    // The time that a restart may take. Until then only the node's likely addresses are tried.
+    // The time that a peer may need to restart. During this time only the addresses from SetAddresses are tried.
     private const int RestartMilliseconds = 1000;
 
     private readonly IPeerHost _host;
@@ -34,6 +37,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
     private volatile Transport? _transport;
     private volatile bool _isReconnectRequested;
     private long _stateChangedAt;
+    // The tick count at the first attempt to connect in the current outage; 0 while connected.
     private long _disconnectedAt;
     private long _attempts;
 
@@ -71,7 +75,9 @@ public sealed class PeerLink : IPeerLink, IDisposable
     /// <summary>The number of failed attempts and lost connections.</summary>
     public long ConnectionsFailed { get; private set; }
 
-    /// <summary>The seconds since an attempt last succeeded or ended; -1 before the first.</summary>
+    /// <summary>
+    /// The seconds since the link last connected, disconnected or failed to connect; -1 if it has done none of these.
+    /// </summary>
     public long SecondsInState => _stateChangedAt == 0 ? -1 : (Platform.TickCount - _stateChangedAt) / 1000;
 
     /// <summary>The bytes that wait to be sent.</summary>
@@ -126,7 +132,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
         bool isFirst = _addresses.Count == 0;
         _addresses = addresses;
         _attempts = 0;
-        _attempt.Cancel(); // it may be waiting for an outdated address to answer
+        _attempt.Cancel(); // the current attempt may be waiting for an outdated address to answer
         if (isFirst)
         {
             _reconnect.Address = addresses[0];
@@ -134,7 +140,9 @@ public sealed class PeerLink : IPeerLink, IDisposable
         }
     }
 
-    /// <summary>Reconnects, because only the handshake announces this node's address.</summary>
+    /// <summary>
+    /// Reconnects after this node's address has changed, because only the handshake announces the address.
+    /// </summary>
     internal void Reconnect()
     {
         _isReconnectRequested = true;
@@ -211,7 +219,10 @@ public sealed class PeerLink : IPeerLink, IDisposable
         throw new IOException(hasSent ? "unexpected data on a one-way connection" : "closed by the other side");
     }
 
-    /// <summary>Cycles through the likely addresses, and through all known ones after a longer outage.</summary>
+    /// <summary>
+    /// Cycles through the addresses from <see cref="SetAddresses"/>. Once the peer counts as down, also tries the other
+    /// addresses that this node knows, because the peer may have moved.
+    /// </summary>
     private string NextAddress()
     {
         if (_disconnectedAt == 0)

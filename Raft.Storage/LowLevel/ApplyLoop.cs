@@ -11,8 +11,8 @@ public enum ApplyThreading
     Dedicated,
 
     /// <summary>
-    /// On the thread that submits the work, if the loop is idle, which saves a thread switch for each request. A
-    /// backlog or a slow item moves to the dedicated thread.
+    /// On the thread that submits the work, if the loop is idle. This saves a thread switch for each request. If work
+    /// piles up or an item is slow, the loop moves to its dedicated thread.
     /// </summary>
     Inline,
 
@@ -51,21 +51,23 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>The id of the last applied entry. Readable only on the loop.</summary>
     public EntryId LastApplied { get; private set; }
 
-    /// <summary>The time of the last applied entry, which never decreases. Readable from any thread.</summary>
+    /// <summary>
+    /// The leader's timestamp in the last applied entry. It never decreases. Readable from any thread.
+    /// </summary>
     public long ClusterTime => Volatile.Read(ref _lastEntryTime);
 
     /// <summary>How often inline work has moved to the dedicated thread. Readable from any thread.</summary>
     public long HandOverCount => Volatile.Read(ref _handOvers);
 
     /// <summary>
-    /// Whether a snapshot from the leader is replacing the state. No read may see the state meanwhile: it is incomplete
-    /// at first, and then may hold writes that were submitted after the read. Readable only on the loop.
+    /// Whether a snapshot from the leader is replacing the state. No read may run meanwhile. At first the state is
+    /// incomplete, and later it may hold writes that were submitted after the read. Readable only on the loop.
     /// </summary>
     public bool IsInstallingSnapshot { get; internal set; }
 
     /// <summary>
-    /// Whether the state differs from the majority's (<see cref="StateDigests"/>), so that no read may see it. Readable
-    /// only on the loop.
+    /// Whether a comparison of state hashes (<see cref="StateDigests"/>) has shown that this node's state differs from
+    /// the majority's. No read may run then. Readable only on the loop.
     /// </summary>
     public bool IsDiverged { get; internal set; }
 
@@ -83,8 +85,8 @@ public abstract class ApplyLoop : IDisposable
     private protected abstract bool HasQueuedWork { get; }
 
     /// <summary>
-    /// Queues an action after all work that is queued so far. It does not run before <see cref="Signal"/>, so this may
-    /// be called under the consensus lock.
+    /// Queues an action after all work that is queued so far. The action does not run until <see cref="Signal"/> is
+    /// called. This method is therefore safe under the consensus lock, which guards the replica's Raft state.
     /// </summary>
     public abstract void Enqueue(Action action);
 
@@ -154,6 +156,7 @@ public abstract class ApplyLoop : IDisposable
         long executed = 0;
         Action run = () =>
         {
+            // The previous slice accounts for one executed item. Any more were other work.
             hadOtherWork = ExecutedCount > executed + 1;
             executed = ExecutedCount;
             isDone = slice();
@@ -233,6 +236,7 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Runs one batch. Returns false if work remains, which the dedicated thread must then run.</summary>
     private protected abstract bool RunBatch(bool isInline);
 
+    /// <summary>Runs one batch and handles its failure. Returns false if work remains.</summary>
     private bool Drain(bool isInline)
     {
         if (_hasFailed)

@@ -9,10 +9,14 @@ public enum ProposalRefusal : byte
     /// <summary>The proposal is accepted. This value is never sent to a peer.</summary>
     None = 0,
 
-    /// <summary>The leader cannot append it now. It is sent again, with all later proposals.</summary>
+    /// <summary>
+    /// The leader cannot append the proposal now. The proposer sends it again, with all its later proposals.
+    /// </summary>
     Deferred = 1,
 
-    /// <summary>Its condition no longer holds.</summary>
+    /// <summary>
+    /// The proposal is conditional, like a transaction after WATCH, and its condition no longer holds.
+    /// </summary>
     Aborted = 2,
 
     /// <summary>It exceeds the maximum size of an entry.</summary>

@@ -11,7 +11,7 @@ namespace Raft.Storage;
 internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, INodeHost host, ILogger logger)
     : IDisposable
 {
-    // Unauthenticated peers choose their certificates, so the number of distinct warnings must be bounded.
+    // A warning's text depends on the peer's certificate, so an unauthenticated peer could grow _warned without bound.
     private const int MaxRememberedWarnings = 100;
 
     private readonly Lock _lock = new();
@@ -56,9 +56,12 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
             byte[] greeting = await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
             if (await AnswerAsync(connection, greeting, limit.Token).ConfigureAwait(false) is { } peer)
             {
+                // A peer has a main connection, and may open extra ones (lanes) for large frames. If the cluster
+                // requires a minimum protocol version, check it on the main connection.
                 if (peer.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
                 {
-                    // No Raft message is exchanged before the peer's version has been checked.
+                    // The first frame after the greeting shows the peer's version. No Raft message is handled before
+                    // this check.
                     byte[] first = await connection.PeekFrameAsync(limit.Token).ConfigureAwait(false);
                     if (protocol.GetRefusalReason(NodeCodec.ProtocolOf(first)) is { } refusal)
                     {
@@ -85,7 +88,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
         }
     }
 
-    /// <summary>A refused peer dials again and again, so each reason is logged once.</summary>
+    /// <summary>Logs each refusal reason once per peer, because a refused peer keeps reconnecting.</summary>
     private void WarnOnce(string peer, string reason)
     {
         lock (_lock)
@@ -100,7 +103,10 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
         logger.LogWarning("Refused a connection from {Peer}: {Reason}", peer, reason);
     }
 
-    /// <summary>Replies to the first frame. Returns the greeting if the peer is admitted.</summary>
+    /// <summary>
+    /// Replies to the first frame, which is either a member's greeting or a membership request (join, remove, change of
+    /// role). Returns the greeting if the peer is admitted, and null otherwise.
+    /// </summary>
     private async Task<Greeting?> AnswerAsync(NodeConnection connection, byte[] frame, CancellationToken limit)
     {
         ByteReader reader = PeerCodec.Open(frame);

@@ -3,7 +3,10 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Connects <see cref="ClusterMembership"/> to the options and the life cycle of a RaftNode.</summary>
+/// <summary>
+/// Adapts a RaftNode to <see cref="ClusterMembership"/>, which bootstraps, joins and changes a cluster. This class
+/// translates the node's options, stores its identity, starts Raft, and proposes configuration changes.
+/// </summary>
 internal sealed class NodeMembership : IMembershipHost, IDisposable
 {
     private static readonly TimeSpan CommitPollInterval = TimeSpan.FromMilliseconds(2);
@@ -35,8 +38,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     public ClusterMembership Cluster { get; }
 
     /// <summary>
-    /// Computed from the replica's state, so the setter does nothing. It is never None, because a RaftNode without a
-    /// cluster is always looking for one.
+    /// Computed from the replica's state, so the setter does nothing. The phase is never None, because a RaftNode
+    /// without a cluster is always looking for one.
     /// </summary>
     public MembershipPhase Phase
     {
@@ -51,8 +54,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     private ReplicaFiles Files => _member.Replica.Files!;
 
     /// <summary>
-    /// Starts Raft if the open directory belongs to a cluster member. A node with damaged files may start empty
-    /// instead.
+    /// Starts Raft if the data directory belongs to a cluster member. If the files are damaged and the other members
+    /// have a majority without this node, sets the files aside instead, so that the node joins again as a new member.
     /// </summary>
     /// <param name="isStateUntouched">Whether the state machine is still as it was before the first entry.</param>
     public void Resume(Func<bool> isStateUntouched)
@@ -92,6 +95,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
             if (Files.IsMember)
                 await Cluster.VerifyIdentityAsync().ConfigureAwait(false);
 
+            // This node began to bootstrap a cluster, and was restarted before it finished.
             if (Files.Identity.IsFounding)
                 await CompleteBootstrapAsync().ConfigureAwait(false);
 
@@ -139,6 +143,10 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         return result;
     }
 
+    /// <summary>
+    /// Calls back with true once this node has applied everything committed so far, or with false if the wait fails.
+    /// Returns false, without a callback, if no leader is known.
+    /// </summary>
     public bool CatchUp(Action<bool> done)
     {
         if (_member.State.Leader == 0)
@@ -161,7 +169,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     private static MembershipOptions Translate(RaftNodeOptions options)
     {
-        TimeSpan attempt = options.Raft.ElectionTimeout * 4;
+        TimeSpan joinTimeout = options.Raft.ElectionTimeout * 4;
         return new MembershipOptions
         {
             // Members may be listed in any order, so the lowest address bootstraps.
@@ -170,15 +178,16 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
             Role = options.Role,
             RemoveDeadAfter = options.RemoveDeadAfter,
             PreferredLeader = options.PreferredLeader ?? "",
-            JoinTimeout = attempt > WarningDelay ? attempt : WarningDelay,
+            JoinTimeout = joinTimeout > WarningDelay ? joinTimeout : WarningDelay,
             WarnAfter = WarningDelay,
             SettingNames = new SettingNames(Seeds: nameof(RaftNodeOptions.Members)),
         };
     }
 
     /// <summary>
-    /// Writes the first configuration and waits for the other initial members; a restart in between resumes here. No
-    /// proposal is accepted until they have joined, because an entry would be committed with a single copy on disk.
+    /// Writes the first configuration and waits for the other initial members to join. Until then no proposal is
+    /// accepted, because this node would commit it alone, with a single copy on disk. A node that restarts meanwhile
+    /// calls this method again.
     /// </summary>
     private async Task CompleteBootstrapAsync()
     {
@@ -208,8 +217,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
         done(fate ?? ProposalFate.Unknown);
 
-        // While the term is still the entry's, no other leader can have overwritten the entry, so the commit index
-        // tells whether it is committed.
+        // Returns null while the outcome is still open. As long as the term is the entry's term, no other leader can
+        // have overwritten the entry, so the commit index tells whether it is committed.
         ProposalFate? FateOf(RaftServer server) => server.Term != entry.Term ? ProposalFate.Unknown
             : server.Cursors.Committed >= entry.Index ? ProposalFate.Committed
             : server.Role != RaftRole.Leader ? ProposalFate.Unknown

@@ -3,12 +3,13 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Translates between <see cref="ClusterMembership"/> and the frames of <see cref="NodeCodec"/>, in both directions.
+/// The wire protocol for a RaftNode's membership requests, such as joining and removal. It sends the requests of this
+/// node's <see cref="ClusterMembership"/> as <see cref="NodeCodec"/> frames, and answers other nodes' requests.
 /// </summary>
 /// <remarks>
-/// Release 0.2.0 has no request for a node's state. A request to remove node 0 is used instead, because that request
-/// changes nothing on any release: an old node's reply shows whether it has a cluster, and a new node replies with its
-/// whole state.
+/// Release 0.2.0 of this library has no request for a node's state. A request to remove node 0 is used instead, because
+/// no node has that id, so the request changes nothing on any release. An old node's reply shows whether it has a
+/// cluster, and a new node replies with its whole state.
 /// </remarks>
 /// <param name="dialer">Connects to other nodes.</param>
 /// <param name="member">This node.</param>
@@ -25,8 +26,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
 
     public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
     {
-        // Answer for this node locally: it may be unable to reach its own address. Seeds are not compared, because
-        // release 0.2.0 let them differ.
+        // Answer for this node locally, because it may be unable to reach its own address. Null Seeds turns off the
+        // check that all nodes have the same seed list, because release 0.2.0 let the lists differ.
         if (HostPort.AreSame(address, dialer.OwnAddress))
             return membership().BootstrapState with { Seeds = null };
 
@@ -35,6 +36,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (answer.Reply == NodeReply.State && answer.Text.Split('\n', 4) is [var run, var phase, var id, var name])
             return new BootstrapState(run, phase, id, Seeds: null, name);
 
+        // The node runs release 0.2.0.
         string oldPhase = answer.Reply == NodeReply.NoCluster ? BootstrapState.Waiting : BootstrapState.Member;
         return new BootstrapState(Instance: address, oldPhase, ClusterId: "", Seeds: null);
     }
@@ -43,15 +45,21 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         MembershipStatus.Done,
         (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
 
+    /// <summary>Whether the node is a leader that is ready to serve. Its state reply then has the number 1.</summary>
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
         await AskAsync(address, StateRequest, static () => { }, cancellationToken).ConfigureAwait(false)
             is { Reply: NodeReply.State, Number: 1 };
 
+    /// <summary>
+    /// Checks that the given node is at the address. Returns false if it replies that this node has been removed, and
+    /// throws an IOException if the check fails.
+    /// </summary>
     public async Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken)
     {
         try
         {
-            // Probe on the lane for long frames, so that the peer does not replace its main connection from this node.
+            // Open a secondary connection (the kind meant for large frames). The peer would take a new main connection
+            // as a replacement for the existing one.
             (await dialer.ConnectAsync(nodeId, address, PeerLane.Long, cancellationToken).ConfigureAwait(false))
                 .Transport.Close();
             return true;
@@ -62,8 +70,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         }
         catch (Exception exception) when (LinkFailures.IsExpected(exception))
         {
-            // A node refuses a connection from a peer with the same node id. The error names that id, which still
-            // proves that the expected node is at the address.
+            // A node refuses a connection from a peer that has the same node id. The error names the id of the refusing
+            // node, so it still proves that the expected node is at the address.
             return exception.Message == NodeGate.WrongNodeError(nodeId)
                 ? true : throw new IOException(LinkFailures.ReasonOf(exception), exception);
         }
@@ -72,6 +80,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     public async Task<MembershipReply> SendAsync(
         string address, MembershipRequest request, CancellationToken cancellationToken)
     {
+        // A frame's Text and Number are the joining node's address and protocol version for a join. For any other
+        // change they are the cluster id and the member's id.
         MembershipFrame question = request.Change == MembershipChange.Join
             ? new(request.Change, request.Address, member.Protocol.Announced, request.ClusterName, request.Role)
             : new(request.Change, member.Identity.ClusterId, request.NodeId, Role: request.Role);
@@ -158,15 +168,16 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
                     ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
             }
 
-            // Releases 0.1.0 and 0.2.0 both send version 0, so assume 0.2.0. A node of 0.1.0 is refused later, when it
-            // connects as a peer.
+            // Releases 0.1.0 and 0.2.0 both send version 0, so assume the protocol of 0.2.0 (HeadersVersion). A node of
+            // 0.1.0 is refused later, when it connects as a peer.
             if (protocol.GetRefusalReason(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)
                 return new(NodeReply.Refused, $"the joining node is refused: {reason}");
         }
         else if (question.Text.Length > 0 ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion)
         {
-            // The request may come from another cluster, if this node listens at the address of one of its former
-            // members. Node ids repeat between clusters, so the request would affect the wrong node.
+            // The cluster id (Text) differs, or is missing although all members are new enough to send it. This
+            // happens if this node has the address of a former member of another cluster. Node ids repeat between
+            // clusters, so the request would affect the wrong node.
             return new(NodeReply.Retry, "it belongs to another cluster");
         }
 

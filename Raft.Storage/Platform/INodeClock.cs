@@ -1,13 +1,15 @@
 namespace Raft.Storage.LowLevel;
 
-/// <summary>Calls a node's tick at varying intervals.</summary>
+/// <summary>
+/// Drives a node's periodic Raft work (its tick). The delay until the next tick is recomputed after each tick.
+/// </summary>
 internal interface INodeClock : IDisposable
 {
     /// <summary>Recomputes the interval, because the next tick may be due earlier.</summary>
     void Wake();
 }
 
-/// <summary>Ticks on a timer of any <see cref="TimeProvider"/>, such as that of a test or a simulator.</summary>
+/// <summary>A clock that uses a timer of any <see cref="TimeProvider"/>, such as a test's or a simulator's.</summary>
 internal sealed class TimerClock : INodeClock
 {
     private readonly Func<TimeSpan> _interval;

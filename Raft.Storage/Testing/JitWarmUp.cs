@@ -14,11 +14,14 @@ internal static class JitWarmUp<TResult>
     /// <summary>Starts the warm-up in the background, once per process.</summary>
     public static void Begin()
     {
+        // A failed warm-up is harmless. The continuation only marks its exception as observed.
         if (RuntimeFeature.IsDynamicCodeCompiled && Interlocked.Exchange(ref _hasBegun, 1) == 0)
             _ = Task.Run(RunAsync).ContinueWith(static done => done.Exception, TaskScheduler.Default);
     }
 
-    /// <summary>Stops the leader. Before and after that, every running node proposes and reads.</summary>
+    /// <summary>
+    /// Starts three nodes and stops the leader. Before and after the failover, every running node proposes and reads.
+    /// </summary>
     public static async Task RunAsync()
     {
         RaftTestCluster<TResult> cluster = await RaftTestCluster.StartAsync(
@@ -26,10 +29,10 @@ internal static class JitWarmUp<TResult>
             .ConfigureAwait(false);
         await using (cluster.ConfigureAwait(false))
         {
-            int first = await cluster.LeaderAsync().ConfigureAwait(false);
-            int[] others = [.. Enumerable.Range(0, cluster.Count).Where(node => node != first)];
-            await CallAllAsync(cluster, [first, .. others]).ConfigureAwait(false);
-            await cluster.StopAsync(first).ConfigureAwait(false);
+            int leader = await cluster.LeaderAsync().ConfigureAwait(false);
+            int[] others = [.. Enumerable.Range(0, cluster.Count).Where(node => node != leader)];
+            await CallAllAsync(cluster, [leader, .. others]).ConfigureAwait(false);
+            await cluster.StopAsync(leader).ConfigureAwait(false);
             await CallAllAsync(cluster, others).ConfigureAwait(false);
         }
     }

@@ -71,8 +71,12 @@ internal sealed class MemoryNetwork
             _connections.Remove(connection);
     }
 
+    /// <summary>
+    /// Near is the end of the node that connected (From). Far is the end of the node that accepted (To).
+    /// </summary>
     private sealed record Connection(string From, string To, MemoryTransport Near, MemoryTransport Far);
 
+    /// <summary>The transport of the node at one address.</summary>
     private sealed class Port(MemoryNetwork network, string own) : RaftTransport
     {
         public override ValueTask<IDuplexPipe> ConnectAsync(string address, CancellationToken cancellationToken) =>

@@ -2,7 +2,7 @@ using System.IO.Pipelines;
 
 namespace Raft.Storage;
 
-/// <summary>One end of a connection within the process.</summary>
+/// <summary>One end of an in-memory connection between two nodes of a <see cref="MemoryNetwork"/>.</summary>
 internal sealed record MemoryTransport(PipeReader Input, PipeWriter Output) : IDuplexPipe
 {
     private static readonly PipeOptions Options = new(

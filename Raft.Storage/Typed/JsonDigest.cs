@@ -5,14 +5,17 @@ using System.Text.Json;
 namespace Raft.Storage;
 
 /// <summary>
-/// A digest of JSON that ignores the order of properties and of array elements. Dictionaries and sets enumerate in
-/// another order after a restore, or in another process, and in JSON a set cannot be told from a list.
+/// Hashes a state's JSON, so that replicas can compare their states. Dictionaries and sets enumerate in a different
+/// order after a restore or in another process, and JSON cannot tell a set from a list. The digest therefore ignores
+/// the order of properties and of array elements: it adds up their hashes.
 /// </summary>
 internal static class JsonDigest
 {
     public static void Write(ReadOnlySpan<byte> json, Stream destination)
     {
-        // For each open object or array: the name that it has in its parent, and the sum of its members' digests.
+        // "name" is the hash of the current property name, or 0 if there is none. "sum" adds up the hashes of the
+        // members of the current object or array. Both are pushed when a nested object or array begins, and popped when
+        // it ends.
         Stack<(UInt128 Name, UInt128 Sum)> open = new();
         (UInt128 name, UInt128 sum) = (0, 0);
         Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = int.MaxValue });
@@ -42,6 +45,9 @@ internal static class JsonDigest
         destination.Write(bytes);
     }
 
+    /// <summary>
+    /// Hashes one property or array element: 16 bytes of name hash, 16 of value hash, and the token type.
+    /// </summary>
     private static UInt128 Member(UInt128 name, JsonTokenType type, UInt128 value)
     {
         Span<byte> bytes = stackalloc byte[33];

@@ -15,14 +15,14 @@ namespace Raft.Storage;
 public abstract class RaftStateMachine<TState, TCommand, TResult>
     : IStateMachine<TResult>, IResultFormat<TResult>, INodeBound<TResult>
 {
-    // Stored formats. An entry is CommandKind and the command, or TickKind alone, which fires the earliest due timer. A
-    // snapshot is SnapshotFormat, the timers, and the state.
+    // Stored formats. An entry is either the byte CommandKind followed by the command, or the single byte TickKind,
+    // which fires the earliest due timer. A snapshot is the byte SnapshotFormat, then the timers, then the state.
     private const byte CommandKind = 1;
     private const byte TickKind = 2;
     private const byte SnapshotFormat = 1;
 
-    // Serializing a mutable state for a digest blocks all requests, so its size is limited. This many bytes take a few
-    // milliseconds.
+    // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for it
+    // blocks all requests, so the size is limited. This many bytes take a few milliseconds.
     private const int MaxMutableDigestBytes = 1024 * 1024;
 
     private readonly IRaftSerializer _serializer;
@@ -31,8 +31,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private bool _areTimersRunning;
     private LogEntry? _entry;
 
-    // An exception that this base class has thrown to refuse the current entry. It counts as a refusal even if an
-    // override of IsRefusal rejects its type.
+    // A refusal is an exception from Apply that fails only the current proposal, instead of stopping the node. This
+    // field holds the latest refusal thrown by this base class, which counts even if an override of IsRefusal returns
+    // false for it.
     private Exception? _ownRefusal;
 
     /// <summary>Creates a state machine that is serialized by System.Text.Json.</summary>
@@ -133,14 +134,16 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual bool IsRefusal(Exception exception) => IStateMachine<TResult>.IsParserException(exception);
 
     /// <summary>
-    /// See <see cref="IStateMachine{TResult}.CaptureDigest"/>. The default is null: running nodes are not compared. To
-    /// compare them, return <see cref="CaptureJsonDigest"/> or a digest of your own.
+    /// Captures a digest of the state, which nodes compare to detect divergence
+    /// (<see cref="IStateMachine{TResult}.CaptureDigest"/>). The default is null, which turns the comparison off. To
+    /// turn it on, return <see cref="CaptureJsonDigest"/> or a digest of your own.
     /// </summary>
     protected virtual Action<Stream>? CaptureDigest() => null;
 
     /// <summary>
-    /// A digest of the state's JSON that ignores the order in collections. The JSON must not depend on the node, as a
-    /// local <see cref="DateTime"/> or a property computed from the clock does: healthy nodes would reload repeatedly.
+    /// A digest of the state's JSON that ignores the order in collections. The JSON must be the same on all nodes, so
+    /// avoid a local <see cref="DateTime"/> or a property computed from the clock. Otherwise healthy nodes would appear
+    /// to have diverged, and would reload their state repeatedly.
     /// </summary>
     /// <returns>
     /// Null for a custom serializer, for JSON options with a reference handler, and for a mutable state over 1 MiB.
@@ -262,7 +265,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
         catch (Exception exception) when (exception is not (OutOfMemoryException or FileNotFoundException))
         {
-            // The two exceptions above are faults of this node alone: its memory, or a missing assembly.
+            // The filter excludes faults of this node alone: lack of memory, or a missing assembly.
             throw Refuse(
                 new SerializationException($"The command cannot be deserialized: {exception.Message}", exception));
         }
@@ -283,8 +286,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     }
 
     /// <summary>
-    /// Starts the timer loop once the first timer is set. Starting it with the node would call the node at once, and
-    /// the first call makes a hosted node open before its host is ready.
+    /// Starts the timer loop once the first timer is set. The loop must not start earlier: it calls the node at once,
+    /// and a node in a .NET host opens on its first call, even if the host is not ready yet.
     /// </summary>
     private void RunTimers()
     {

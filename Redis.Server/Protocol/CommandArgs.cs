@@ -60,7 +60,8 @@ internal readonly ref struct CommandArgs
     }
 
     /// <summary>
-    /// The arguments from <paramref name="first"/> on, as a command of their own (RAFT, DEBUG EXEC, COMMAND GETKEYS).
+    /// Returns the arguments from <paramref name="first"/> on as a command. Used by commands that wrap another command
+    /// (RAFT, DEBUG EXEC, COMMAND GETKEYS).
     /// </summary>
     public CommandArgs From(int first) => new(_frame, _ranges[first..], CoversFrame && first == 0);
 

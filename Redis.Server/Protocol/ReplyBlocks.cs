@@ -1,7 +1,8 @@
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// The completed blocks of a long reply, in order. The end of the reply is still in the writer's own buffer.
+/// The full buffers (blocks) of a long reply, in order. A <see cref="RespWriter"/> keeps them here while it writes the
+/// rest of the reply into its current buffer.
 /// </summary>
 internal sealed class ReplyBlocks
 {
@@ -34,20 +35,20 @@ internal sealed class ReplyBlocks
             start -= _blocks[--index].Length;
 
         // Split the block at the offset. The second part starts with the inserted bytes.
-        Block divided = _blocks[index];
-        ReadOnlySpan<byte> rest = divided.Bytes[(offset - start)..];
+        Block splitBlock = _blocks[index];
+        ReadOnlySpan<byte> rest = splitBlock.Bytes[(offset - start)..];
         byte[] buffer = BufferPool.Rent(bytes.Length + rest.Length);
         bytes.CopyTo(buffer);
         rest.CopyTo(buffer.AsSpan(bytes.Length));
         Block inserted = new(buffer, bytes.Length + rest.Length);
         if (offset > start)
         {
-            _blocks[index] = divided with { Length = offset - start };
+            _blocks[index] = splitBlock with { Length = offset - start };
             _blocks.Insert(index + 1, inserted);
         }
         else
         {
-            BufferPool.Return(divided.Buffer);
+            BufferPool.Return(splitBlock.Buffer);
             _blocks[index] = inserted;
         }
 

@@ -8,11 +8,11 @@ internal static class ReplyLength
     public static int Measure(ReadOnlySpan<byte> reply)
     {
         int length = 0;
-        long left = 1;
-        while (left > 0)
+        long valuesLeft = 1;
+        while (valuesLeft > 0)
         {
             (int line, long content, long items) = ParseHeader(reply[length..]);
-            left += items - 1;
+            valuesLeft += items - 1;
             length = content <= reply.Length - length - line
                 ? length + line + (int)content
                 : throw new FormatException("A reply that ends too early.");
@@ -22,7 +22,8 @@ internal static class ReplyLength
     }
 
     /// <summary>
-    /// Returns the header length and element count of an array, or null for a null array or any other type.
+    /// Parses the header of an array. Line is the header's length in bytes, and Items the number of elements. Returns
+    /// null for a null array or any other type.
     /// </summary>
     public static (int Line, int Items)? ParseArrayHeader(ReadOnlySpan<byte> reply)
     {
@@ -34,7 +35,8 @@ internal static class ReplyLength
     }
 
     /// <summary>
-    /// Parses a value's header line: its length, the payload bytes that follow it, and the number of nested values.
+    /// Parses a value's header line. Line is its length in bytes, Content the number of payload bytes after it, and
+    /// Items the number of nested values. Both lengths include the CRLF.
     /// </summary>
     private static (int Line, long Content, long Items) ParseHeader(ReadOnlySpan<byte> value)
     {

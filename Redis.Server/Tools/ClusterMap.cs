@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Tools;
 
-/// <summary>A group as CLUSTER NODES shows it.</summary>
+/// <summary>A shard group (one Raft cluster that serves some hash slots) as CLUSTER NODES shows it.</summary>
 /// <param name="Id">The group's cluster id.</param>
 /// <param name="Nodes">Node ids and addresses; the leader is first, if there is one.</param>
 /// <param name="Slots">Slot ranges such as 0-8191, and markers such as [42->-…] for migrating slots.</param>
@@ -22,6 +22,9 @@ internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string A
     /// <summary>Parses the reply to CLUSTER NODES. The replying node's group comes first.</summary>
     public static IReadOnlyList<MappedGroup> Parse(string text, out bool isFromLeader)
     {
+        // The words of a line: [0] node id, which begins with the group's id; [1] host:port@cport; [2] flags; [8] and
+        // later, slots. Below, OrderBy sorts false before true, which puts the replying node's group and each leader
+        // first.
         string[][] lines = [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries))];
         string[] own = Array.Find(lines, words => words[2].StartsWith("myself", StringComparison.Ordinal)) ?? [];
@@ -39,7 +42,10 @@ internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string A
     }
 }
 
-/// <summary>Discovers all groups of a cluster, each as its own leader describes it.</summary>
+/// <summary>
+/// Discovers all shard groups of a cluster for the command-line tools. Each group's description comes from that group's
+/// own leader.
+/// </summary>
 internal static class ClusterMap
 {
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(30);
@@ -49,7 +55,7 @@ internal static class ClusterMap
     /// <summary>Returns all groups, ordered by id. A group without slots is omitted if it does not reply.</summary>
     /// <param name="access">The credentials for all nodes.</param>
     /// <param name="known">
-    /// One list of node addresses per group. The groups need not be linked to each other yet.
+    /// The starting points: one list of node addresses per group. These groups need not know each other yet.
     /// </param>
     /// <exception cref="IOException">A group has no leader, or its nodes do not reply.</exception>
     public static IReadOnlyList<MappedGroup> Discover(NodeAccess access,
@@ -57,20 +63,21 @@ internal static class ClusterMap
     {
         Dictionary<string, MappedGroup> found = new(StringComparer.Ordinal);
         HashSet<string> unreachable = [];
+        // The ids of the starting groups are unknown, and left empty.
         Queue<MappedGroup> pending = new(
             known.Select(nodes => new MappedGroup("", [.. nodes.Select(address => ("", address))], [])));
         while (pending.TryDequeue(out MappedGroup? group))
         {
-            bool isEmpty = group is { Id.Length: > 0, Slots: [] };
-            if (found.ContainsKey(group.Id) || (isEmpty && unreachable.Contains(group.Id)))
+            bool hasNoSlots = group is { Id.Length: > 0, Slots: [] };
+            if (found.ContainsKey(group.Id) || (hasNoSlots && unreachable.Contains(group.Id)))
                 continue;
 
             IReadOnlyList<MappedGroup> all;
             try
             {
-                all = AskLeader(access, group, isEmpty ? ReplyTimeout : LeaderTimeout);
+                all = AskLeader(access, group, hasNoSlots ? ReplyTimeout : LeaderTimeout);
             }
-            catch (IOException) when (isEmpty)
+            catch (IOException) when (hasNoSlots)
             {
                 unreachable.Add(group.Id);
                 continue;
@@ -119,6 +126,7 @@ internal static class ClusterMap
                 catch (IOException exception)
                 {
                     failure = exception is NodeRefusalException ? exception.Message : $"{address}: {exception.Message}";
+                    // Retrying is pointless once every node has denied access.
                     if (exception is NodeRefusalException { IsDenial: true } && denied.Add(address)
                         && denied.IsSupersetOf(candidates))
                     {

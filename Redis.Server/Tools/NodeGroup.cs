@@ -2,7 +2,9 @@ using System.Diagnostics;
 
 namespace Redis.Server.Tools;
 
-/// <summary>The processes of one group on this machine: starts them, forms the group, and stops them.</summary>
+/// <summary>
+/// Runs the nodes of one Raft group as processes on this machine: starts them, forms the group, and stops them.
+/// </summary>
 internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, CancellationToken stop) : IDisposable
 {
     private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(60);
@@ -29,7 +31,10 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         }
     }
 
-    /// <summary>Bootstraps the group and joins the nodes that have no data. Restarted members need nothing.</summary>
+    /// <summary>
+    /// Bootstraps the group unless a node is already a member from an earlier run. Then joins the nodes that have no
+    /// data, and waits until all are voters.
+    /// </summary>
     /// <exception cref="IOException">A node replied with an error, or the group did not form in time.</exception>
     public void Form()
     {

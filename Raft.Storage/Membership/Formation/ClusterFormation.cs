@@ -4,9 +4,10 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Forms one cluster out of nodes that were started with the same seeds. A node with an empty directory asks all seeds
-/// for their state, in rounds. If a seed is a member of a cluster, the node joins that cluster. Otherwise the
-/// <see cref="IBootstrapPolicy"/> lets exactly one node bootstrap, and the others join it in a later round.
+/// Forms one cluster out of nodes that were started with the same seeds: a list of addresses, or one DNS name for all
+/// nodes. A node with an empty directory asks all seeds for their state, in rounds. If a seed is a member of a cluster,
+/// the node joins that cluster. Otherwise the <see cref="IBootstrapPolicy"/> lets exactly one node bootstrap, and the
+/// other nodes join it in a later round.
 /// </summary>
 /// <remarks>
 /// The failure to prevent is a second cluster: a node that has lost its disk looks like a new one, and must rejoin
@@ -97,13 +98,16 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
             _waitReason = null;
             await AnnounceAddressAsync(_policy, stopping).ConfigureAwait(false);
+            // After a restart, an older member at this address is taken for this node's former id only if the operator
+            // has fixed the address. An automatically assigned address may have belonged to a member that is merely
+            // down.
             if (wasEmpty || context.Options.HasFixedAddress)
                 await RemoveFormerIdsAsync(stopping).ConfigureAwait(false);
 
             _isComplete = true;
 
-            // A fixed seed list is not polled: its addresses may belong to strangers by now, and every request would
-            // send them the password.
+            // Keep polling a DNS name, but not a fixed seed list. The listed addresses may belong to unrelated servers
+            // by now, and every request would send them the cluster's password.
             if (_policy is SeedNamePolicy)
                 await WatchForForeignClustersAsync(_policy, stopping).ConfigureAwait(false);
         }
@@ -140,7 +144,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         _waitReason = null;
     }
 
-    /// <summary>Returns the seeds at which other members of this node's cluster reply.</summary>
+    /// <summary>Returns the seed addresses at which another member of this node's cluster replies.</summary>
     public async Task<string[]> FindOtherMembersAsync(CancellationToken stopping) => _policy is null ? [] :
     [
         .. (await AskSeedsAsync(_policy, stopping).ConfigureAwait(false))
@@ -214,14 +218,16 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>
-    /// Sends this node's address to the seeds until this node receives a configuration. A node that joined but never
-    /// heard from its leader knows no member, and if it has moved since, the members cannot find it either.
+    /// Sends this node's address to the seeds until this node receives a configuration. Suppose a node joins, stops
+    /// before it hears from the leader, and restarts at another address. It knows no member, and no member knows its
+    /// new address, so only the seeds can reconnect them.
     /// </summary>
     private async Task AnnounceAddressAsync(IBootstrapPolicy policy, CancellationToken stopping)
     {
         while (context.Host.Phase == MembershipPhase.Loading)
             await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
 
+        // UsedIds is empty until the first configuration arrives.
         while (context.Protocol.CanRequestMove && context.Configuration.UsedIds.Count == 0)
         {
             try
@@ -241,9 +247,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>
-    /// Removes older members at this node's address, which would count as voters that are down. The removal waits until
-    /// this node is a voter. By then the leader has reached this node at that address, which proves that the older
-    /// member is not there.
+    /// Removes the ids that this node had before it lost its disk: members with a lower id at this node's address. They
+    /// would count as voters that are down. The removal waits until this node is a voter. By then the leader has
+    /// reached this node at that address, which proves that the older member is not there.
     /// </summary>
     private async Task RemoveFormerIdsAsync(CancellationToken stopping)
     {
@@ -266,13 +272,17 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         }
     }
 
+    /// <summary>
+    /// Returns IsDone if there is nothing to remove. Otherwise Former is the id to remove and Leader the leader's
+    /// address. A null Leader, as in the default value, means that the caller must check again later.
+    /// </summary>
     private (bool IsDone, int Former, string? Leader) FindFormerId(RaftServer server)
     {
         ClusterConfiguration configuration = server.Configuration;
         if (configuration.Find(server.NodeId) is not { } self || !self.HasIntendedRole())
             return default;
 
-        // A learner replaces no voter.
+        // Only a voter removes a former id. A learner could not take over that member's vote.
         Member? former = self.IsVoter && context.Mesh.OwnAddress is { } own && HostPort.AreSame(self.Address, own)
             ? configuration.Members.FirstOrDefault(
                 member => member.Id < self.Id && HostPort.AreSame(member.Address, self.Address))

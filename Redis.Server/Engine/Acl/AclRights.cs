@@ -47,7 +47,9 @@ internal sealed class AclRights
     };
 
     /// <summary>
-    /// Checks a command call. A single selector must allow the command and all of its keys and channels.
+    /// Checks a command call. A single selector must allow the command and all of its keys and channels. Returns
+    /// default if the call is allowed, and otherwise the denial of the selector that came closest to allowing it.
+    /// <paramref name="version"/> is the cluster's feature level, which can affect which arguments are keys.
     /// </summary>
     public AclDenial Check(Command command, CommandArgs args, int version = GroupVersion.Newest)
     {
@@ -62,6 +64,7 @@ internal sealed class AclRights
             if (!denial.IsDenied)
                 return default;
 
+            // A higher reason, or a later argument, means that the selector passed more checks.
             if (denial.Reason > closest.Reason
                 || (denial.Reason == closest.Reason && denial.Position > closest.Position))
             {

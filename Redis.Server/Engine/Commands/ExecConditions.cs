@@ -29,6 +29,7 @@ internal static class ExecConditions
         for (int i = 1; i < args.Count; i += 1 + OperandCount(args, i))
         {
             RedisValue value = context.Keyspace.Find(args[i + 1]);
+            // This decides XX and NX. For IFEQ and IFNE, the comparison below overwrites it.
             bool isMet = args.Is(i, "xx"u8) ? !value.IsNone : value.IsNone;
             if (OperandCount(args, i) == 2)
             {
@@ -47,6 +48,7 @@ internal static class ExecConditions
         return true;
     }
 
+    /// <summary>The number of arguments that follow a condition's keyword; 0 if the keyword is unknown.</summary>
     private static int OperandCount(CommandArgs args, int index) =>
         args.Is(index, "ifeq"u8) || args.Is(index, "ifne"u8) ? 2
         : args.Is(index, "nx"u8) || args.Is(index, "xx"u8) ? 1 : 0;

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The user whose permissions apply to a command that runs other commands, or reads keys that its arguments do not
-/// name.
+/// The ACL user on whose behalf a command runs. Needed where permissions cannot be checked from the arguments alone: a
+/// script calls other commands, and SORT with BY or GET reads keys that it does not name.
 /// </summary>
 internal interface ICaller
 {

@@ -11,12 +11,16 @@ internal static class RedisVersion
     private const string Redis70Text = "7.0.15";
 
     /// <summary>
-    /// The version reported to clients. It stays at 7.4.1 until all members support the commands of
-    /// <see cref="GroupVersion.Redis88"/>, so that clients do not use them early.
+    /// The version reported to clients. <paramref name="groupVersion"/> is the feature level that all members support,
+    /// which lags during a rolling upgrade. Until it includes the commands of Redis 8.8, clients are told 7.4.1, so
+    /// that they do not use those commands early.
     /// </summary>
     public static string ForClients(int groupVersion) => groupVersion < GroupVersion.Redis88 ? "7.4.1" : Text;
 
-    /// <summary>The version reported to scripts, which depends only on the <see cref="GroupVersion"/>.</summary>
+    /// <summary>
+    /// The version reported to scripts. It depends only on the replicated feature level, so it is the same on all
+    /// members.
+    /// </summary>
     public static string ForScripts(int groupVersion) =>
         groupVersion < GroupVersion.Streams ? Redis70Text : ForClients(groupVersion);
 

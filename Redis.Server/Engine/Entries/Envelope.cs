@@ -2,7 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Parses the optional headers that wrap a request in a log entry. The fields are listed from the outermost header to
-/// the innermost. The proposal id (<c>ProposalIdPayload</c>) precedes all of them and must already be stripped.
+/// the innermost. An entry begins with its proposal id (<c>ProposalIdPayload</c>), which the caller must have stripped
+/// already.
 /// </summary>
 internal readonly ref struct Envelope
 {
@@ -16,10 +17,13 @@ internal readonly ref struct Envelope
 
     public readonly RequestUser User;
 
-    /// <summary>The original deadline of a resumed blocking command; 0 for any other request.</summary>
+    /// <summary>
+    /// The original deadline of a resumed command; 0 for any other request. A blocking command is resumed (proposed
+    /// again) if the cluster dropped it because its node was wrongly presumed dead.
+    /// </summary>
     public readonly long ResumedDeadline;
 
-    /// <summary>The original fingerprint of a resumed command that has an idempotency token, if known.</summary>
+    /// <summary>For a resumed command with an idempotency token: the hash of the original request, if known.</summary>
     public readonly ulong? ResumedFingerprint;
 
     public readonly int Database;
@@ -29,13 +33,19 @@ internal readonly ref struct Envelope
 
     public readonly ScriptLimits Limits;
 
-    /// <summary>Whether the request runs on behalf of a restricted user.</summary>
+    /// <summary>
+    /// Whether the entry carries <see cref="Caller"/>. Only scripts and SORT do, and only for a user with ACL
+    /// restrictions, because they check further permissions while they run.
+    /// </summary>
     public readonly bool HasCaller;
 
-    /// <summary>The restricted user's name and ACL rules.</summary>
+    /// <summary>That user's name and ACL rules, as text.</summary>
     public readonly ReadOnlySpan<byte> Caller;
 
-    /// <summary>The RESP version of the stored reply to a request with a token; 0 if unspecified.</summary>
+    /// <summary>
+    /// For a request with an idempotency token: the RESP version in which its reply is stored for retries; 0 if
+    /// unspecified.
+    /// </summary>
     public readonly int ReplyVersion;
 
     /// <summary>The idempotency token of a transaction; empty if it has none.</summary>
@@ -61,13 +71,17 @@ internal readonly ref struct Envelope
     public static bool IsBareCommand(ReadOnlySpan<byte> payload) =>
         payload[0] == EntryPayload.Command && !DatabasePayload.Is(payload) && !OncePayload.Is(payload);
 
-    /// <summary>Strips the headers that are meaningful only in this group's log.</summary>
+    /// <summary>
+    /// Prepares a request for forwarding to another shard group, by stripping the headers that are meaningful only in
+    /// this group's log.
+    /// </summary>
     public static ReadOnlySpan<byte> WithoutLogHeaders(ReadOnlySpan<byte> payload)
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
-        // The caller may add an ASKING header, which must not precede the header of a resumed command.
-        ResumedPayload.Take(ref payload, out _); // the deadline is in this group's cluster time
+        // A resumed command's deadline refers to this group's clock. Also, the caller may put an ASKING header in
+        // front of the result, which would be the wrong order if this header remained.
+        ResumedPayload.Take(ref payload, out _);
         return payload;
     }
 

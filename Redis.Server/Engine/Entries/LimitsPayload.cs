@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Wraps a payload with non-default script limits. Layout: kind, out-of-memory flag (1 byte), instruction limit and
-/// memory limit (8 bytes each, little-endian), inner payload. The limits are in the entry so that all nodes enforce the
-/// same ones, even if their options differ.
+/// Prefixes a log entry's payload with non-default script limits. Layout: the tag <see cref="EntryPayload.Limits"/> (1
+/// byte), out-of-memory flag (1 byte), instruction limit and memory limit (8 bytes each, little-endian), inner payload.
+/// The limits are in the entry so that all nodes enforce the same limits, even if their options differ.
 /// </summary>
 internal static class LimitsPayload
 {
@@ -21,7 +21,9 @@ internal static class LimitsPayload
         return wrapped;
     }
 
-    /// <summary>Removes the limits from the payload and returns them.</summary>
+    /// <summary>
+    /// Removes the limits from the payload and returns them. Returns the defaults if the payload has none.
+    /// </summary>
     public static ScriptLimits Take(ref ReadOnlySpan<byte> payload)
     {
         if (payload[0] != EntryPayload.Limits)

@@ -59,6 +59,8 @@ internal static class DumpCommands
         bool isReplaced = options.Replaces && context.Keyspace.Remove(key);
         if (expiry != 0 && !options.IsAbsolute)
             expiry = unchecked(expiry + context.Now);
+        // An expiry of 0 means none. A key that has already expired is not stored, but REPLACE still deletes the old
+        // value.
         if (expiry != 0 && expiry <= context.ExpiryCutoff)
         {
             if (isReplaced)
@@ -133,6 +135,9 @@ internal static class DumpCommands
         return false;
     }
 
-    /// <summary>The options of RESTORE. FREQ is accepted but ignored, because there is no eviction.</summary>
+    /// <summary>
+    /// The options of RESTORE. FREQ is accepted but ignored, because there is no eviction. IdleSeconds and Frequency
+    /// are -1 if not given; they exclude each other.
+    /// </summary>
     private readonly record struct RestoreOptions(bool Replaces, bool IsAbsolute, long IdleSeconds, long Frequency);
 }

@@ -54,10 +54,10 @@ internal static class KeyCommands
     /// <summary>TOUCH updates the access time even under CLIENT NO-TOUCH.</summary>
     public static void Touch(CommandContext context, CommandArgs args)
     {
-        bool leavesAccessTimes = context.Databases.IsNoTouch;
+        bool wasNoTouch = context.Databases.IsNoTouch;
         context.Databases.IsNoTouch = false;
         Count(context, args);
-        context.Databases.IsNoTouch = leavesAccessTimes;
+        context.Databases.IsNoTouch = wasNoTouch;
     }
 
     public static void Type(CommandContext context, CommandArgs args)
@@ -141,8 +141,8 @@ internal static class KeyCommands
     }
 
     /// <summary>
-    /// Replies to a flush. As in Redis, a tracking client gets the invalidation before the reply, unless the flush is
-    /// asynchronous or in a transaction.
+    /// Replies to a flush. As in Redis, a client with CLIENT TRACKING gets its invalidation message before the reply,
+    /// unless the flush is asynchronous or in a transaction.
     /// </summary>
     private static void EndFlush(CommandContext context, CommandArgs args)
     {

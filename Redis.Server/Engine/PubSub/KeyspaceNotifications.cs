@@ -9,6 +9,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     private static ReadOnlySpan<byte> PrefixEnd => "__:"u8;
 
     private readonly List<(int Database, byte[] Key)> _misses = [];
+    // The hash fields that the current command has changed. They are published with the hash's next event.
     private readonly List<byte[]> _fields = [];
     private byte[] _channel = new byte[128];
     private bool _isReading;
@@ -16,6 +17,8 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         KeyspaceEventClasses wanted = classes();
+        // OnFieldChanged collects fields only if hash events are enabled and have subscribers, so the check below is
+        // not needed here.
         if (kind == EventClass.Hash && _fields.Count > 0)
         {
             Publish(wanted, database, name, key);

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Stores the active times of a stream's consumers, which Redis 7.0's stream format lacks, in an auxiliary field before
-/// the key: 8 bytes per consumer, ordered by group and consumer name.
+/// Saves and loads the active times of a stream's consumers, which Redis 7.0's RDB format for streams lacks. They are
+/// stored in an auxiliary RDB field before the stream's key: 8 bytes per consumer, ordered by group and consumer name.
 /// </summary>
 internal sealed class ConsumerActiveTimes
 {
@@ -27,7 +27,9 @@ internal sealed class ConsumerActiveTimes
         RdbFile.WriteField(output, RdbFile.ActiveTimesField, times);
     }
 
-    /// <summary>Holds the field's content until the next value has been read.</summary>
+    /// <summary>
+    /// Keeps the field's content for <see cref="ApplyTo"/>, because the stream comes later in the file.
+    /// </summary>
     public void Read(byte[] times) => _pending = times;
 
     /// <summary>Applies the pending field, if any, to the stream that was just read.</summary>

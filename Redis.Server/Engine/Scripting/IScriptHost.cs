@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine.Scripting;
 
-/// <summary>The services that a long-running script needs from its node. Called on the apply thread.</summary>
+/// <summary>
+/// The services that a long-running script needs from its node. Every replica runs the script, so whatever could differ
+/// between nodes is decided by the leader and distributed through the log. Called on the apply thread.
+/// </summary>
 internal interface IScriptHost
 {
     /// <summary>busy-reply-threshold in milliseconds.</summary>
@@ -13,15 +16,16 @@ internal interface IScriptHost
     bool IsLeader { get; }
 
     /// <summary>
-    /// Blocks until the leader's decision whether the paused script may continue is committed to the log.
+    /// Called when a script pauses. The leader decides whether the script may continue. Blocks until that decision is
+    /// committed to the log.
     /// </summary>
     /// <param name="entry">The index of the log entry that runs the script.</param>
     /// <param name="number">The sequence number of this decision within the entry.</param>
     ScriptVerdict WaitForVerdict(long entry, int number);
 
     /// <summary>
-    /// Blocks until the log supplies the leader's reply to a node-local command, so that the script sees the same reply
-    /// on every replica.
+    /// Called when a script runs a command whose reply differs between nodes. Blocks until the log supplies the
+    /// leader's reply, so that the script sees the same reply on every replica.
     /// </summary>
     /// <param name="entry">The index of the log entry that runs the script.</param>
     /// <param name="number">The sequence number of this decision within the entry.</param>

@@ -12,6 +12,7 @@ internal ref struct ReplyToLua(LuaThread lua, ReadOnlySpan<byte> reply)
     /// <summary>Parses the next RESP value and pushes it onto the Lua stack.</summary>
     public void Push()
     {
+        // Reserve Lua stack slots for the nested tables and values of one level.
         lua.TryReserve(5);
         char kind = (char)_reply[_position++];
         ReadOnlySpan<byte> line = Line();
@@ -108,6 +109,7 @@ internal ref struct ReplyToLua(LuaThread lua, ReadOnlySpan<byte> reply)
         _position += (int)length + 2;
         lua.NewTable(0, 1);
         lua.NewTable(0, 2);
+        // A verbatim string is a three-letter format, a colon, and the text.
         lua.Push(text[4..]);
         lua.SetField(-2, "string"u8);
         lua.Push(text[..3]);

@@ -3,7 +3,10 @@ namespace Redis.Server.Engine.Scripting;
 /// <summary>Decides whether a script call is known to be read-only and so needs no log entry. Thread-safe.</summary>
 internal delegate bool ScriptReadPredicate(Scripts scripts, CommandArgs args);
 
-/// <summary>A command that runs a script. Whether it goes through the log is decided for each call.</summary>
+/// <summary>
+/// A command that runs a script, such as EVAL or FCALL. A call that may write goes through the log. A call that is
+/// known to be read-only runs as a read, without a log entry.
+/// </summary>
 internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHandler handler, ScriptReadPredicate isRead,
     KeyFlags keys)
     : Command(name, -3, CommonFlags | flags, AclCategories.Scripting, handler, Engine.Keys.Counted(2, keys))
@@ -11,15 +14,18 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
     private const CommandFlags CommonFlags = CommandFlags.NoScript | CommandFlags.SkipMonitor |
         CommandFlags.NoMandatoryKeys | CommandFlags.Stale | CommandFlags.MovableKeys;
 
+    /// <summary>True, because the commands that the script calls are checked against the user's ACL rules.</summary>
     public override bool NeedsCallerRights => true;
 
-    /// <summary>Recognizes calls that are not declared read-only but that static analysis shows to be reads.</summary>
+    /// <summary>
+    /// Recognizes a call that is read-only according to static analysis, although it is not declared so.
+    /// </summary>
     public ScriptReadPredicate IsInferredRead { get; init; } = static (_, _) => false;
 
     /// <summary>
     /// Whether <see cref="IsRead"/> depends on state that later log entries can replace, such as a function's flags. A
-    /// lagging node may then take a call that writes for a read. The node detects the mistake by checking again once it
-    /// has applied the log up to the read index.
+    /// lagging node may then misclassify a writing call as a read. To detect that, the node checks again once it has
+    /// applied the log up to the read index.
     /// </summary>
     public bool IsReadStateDependent { get; init; }
 

@@ -47,14 +47,14 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
             {
                 error = $"ERR Unknown lua shebang option: {words[i]}";
             }
-            else if (ParseFlags(words[i].Length == 6 ? [] : words[i][6..].Split(','), out ScriptFlags read)
+            else if (ParseFlags(words[i].Length == 6 ? [] : words[i][6..].Split(','), out ScriptFlags parsed)
                 is { } unknown)
             {
                 error = $"ERR Unexpected flag in script shebang: {unknown}";
             }
             else
             {
-                flags |= read;
+                flags |= parsed;
             }
         }
 

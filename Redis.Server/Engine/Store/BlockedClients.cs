@@ -2,7 +2,9 @@ namespace Redis.Server.Engine;
 
 /// <summary>A waiter: a blocked command, such as BLPOP, that waits for data at one of its keys.</summary>
 /// <param name="Id">The id of the command's log entry, which identifies the waiter.</param>
-/// <param name="Deadline">The cluster time at which it times out, or long.MaxValue for never.</param>
+/// <param name="Deadline">
+/// When it times out, in cluster time (the leader's timestamp in the last applied entry); long.MaxValue for never.
+/// </param>
 /// <param name="Type">The type that it waits for. A key of another type does not wake it.</param>
 /// <param name="Keys">The keys, in the order of the arguments.</param>
 /// <param name="Frame">The command, to be run again when one of the keys appears.</param>
@@ -24,8 +26,8 @@ internal sealed record BlockedClient(
         && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
 
     /// <summary>
-    /// The earliest time at which a pending stream entry can be claimed. This is a cache, not replicated state; 0 is
-    /// always safe.
+    /// The earliest time at which a pending stream entry can be claimed. This is a cache, not replicated state. 0 is
+    /// always safe, because it only causes an early recheck.
     /// </summary>
     public long WakeAt { get; set; }
 
@@ -36,7 +38,8 @@ internal sealed record BlockedClient(
     public bool WritesSecondKey { get; init; }
 
     /// <summary>
-    /// Identifies the node that the client is connected to and the current run of that node's process; 0 if unknown.
+    /// Identifies the process that the client is connected to. The high 32 bits are the node id, and the low 32 bits
+    /// distinguish the runs of that node. 0 if unknown.
     /// </summary>
     public long IncarnationId { get; init; }
 
@@ -57,8 +60,13 @@ internal sealed record BlockedClient(
 
     /// <summary>Whether the frame is XREADGROUP rather than XREAD, judging by the length of the command name.</summary>
     private static bool IsXReadGroup(ReadOnlySpan<byte> frame) =>
+        // The first bulk string is the command name, and "XREADGROUP" has 10 letters.
         frame[frame.IndexOf((byte)'$')..].StartsWith("$10\r\n"u8);
 
+    /// <summary>
+    /// Searches the frame for a RESP-encoded word, ignoring case. The word's first 4 bytes are its length header, such
+    /// as "$5\r\n".
+    /// </summary>
     private static bool ContainsArgument(ReadOnlySpan<byte> frame, ReadOnlySpan<byte> word)
     {
         for (; frame.Length >= word.Length; frame = frame[1..])
@@ -81,8 +89,8 @@ internal sealed record BlockedClient(
 /// </summary>
 internal sealed class BlockedClients
 {
-    // The minimum interval, in milliseconds, between log entries that a leader proposes only to wake claiming
-    // consumers.
+    // The minimum interval, in milliseconds, between log entries that a leader proposes only to recheck waiters in
+    // XREADGROUP with CLAIM (claiming waiters).
     private const long MinWakeInterval = 100;
 
     private static readonly Comparer<(long Deadline, EntryPosition Id)> EarliestFirst =
@@ -92,8 +100,11 @@ internal sealed class BlockedClients
     private readonly SortedDictionary<EntryPosition, BlockedClient> _byId = [];
     private readonly SortedSet<(long Deadline, EntryPosition Id)> _byDeadline = new(EarliestFirst);
     private readonly SortedSet<(long Time, EntryPosition Id)> _byWake = new(EarliestFirst);
+    // Database number, then key, then the waiters in order of arrival.
     private readonly Dictionary<int, Dict<List<BlockedClient>>> _byKey = [];
+    // By the hash of the request's idempotency token.
     private readonly Dictionary<ulong, BlockedClient> _byToken = [];
+    // The ready keys: those that have changed in a way that may let a waiter proceed.
     private readonly Queue<(int Database, byte[] Key)> _ready = new();
     private volatile int _blockedMoveCount;
     private long _lastWakeCheck;
@@ -133,7 +144,7 @@ internal sealed class BlockedClients
     /// <summary>Returns the waiter that this log entry created, or null.</summary>
     public BlockedClient? Find(EntryPosition id) => _byId.GetValueOrDefault(id);
 
-    /// <summary>The waiter whose request has this token, or null.</summary>
+    /// <summary>The waiter whose request has this idempotency token, or null.</summary>
     public BlockedClient? Find(ReadOnlySpan<byte> token) =>
         _byToken.Count > 0 && _byToken.TryGetValue(SipHash.Hash(token), out BlockedClient? client)
             && token.SequenceEqual(client.Once!.Token) ? client : null;
@@ -304,7 +315,10 @@ internal sealed class BlockedClients
         return true;
     }
 
-    /// <summary>Resumes suspended waiters. Those whose keys are ready are served after the current entry.</summary>
+    /// <summary>
+    /// Resumes suspended waiters. Their keys are marked as ready, so that any data that has arrived meanwhile is served
+    /// after the current entry.
+    /// </summary>
     public void Reactivate(IEnumerable<BlockedClient> clients)
     {
         HashSet<List<BlockedClient>> queued = [];

@@ -3,7 +3,8 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The state of one database in a <see cref="SnapshotView"/>: its key table and the progress of saving it.
+/// Tracks the progress of saving one database in a snapshot (<see cref="SnapshotView"/>). The snapshot walks the key
+/// table by index while writes continue. A key that is about to change before the walk reaches it is saved early.
 /// </summary>
 /// <param name="number">The database's number when the snapshot began.</param>
 /// <param name="saveEarly">
@@ -11,8 +12,9 @@ namespace Redis.Server.Engine;
 /// </param>
 internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> saveEarly)
 {
-    // Keys that are saved early appear out of order in the file. Auxiliary RDB fields of at most this many bytes list
-    // them, as pairs of 4-byte numbers: the key's position in the file, and its original table index.
+    // Keys that are saved early appear out of order in the file. They are listed in auxiliary RDB fields, so that the
+    // loader can restore the order. Each key takes two 4-byte numbers: its position in the file, and its original table
+    // index. This is the maximum size of one such field.
     private const int OrderFieldLength = 64 * 1024;
 
     private ExpiryHeap _expiries = null!;
@@ -36,7 +38,10 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     /// <summary>Whether the database's size has been written to the file.</summary>
     public bool IsSizeWritten { get; set; }
 
-    /// <summary>Captures the tables to save. Saved keys will be marked with <paramref name="epoch"/>.</summary>
+    /// <summary>
+    /// Captures the tables to save. <paramref name="epoch"/> identifies this snapshot: a key is stamped with it once
+    /// the key is saved.
+    /// </summary>
     public void Begin(KeyTable keys, ExpiryHeap expiries, byte epoch)
     {
         Keys = keys;
@@ -54,11 +59,12 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
 
     public void MarkSaved(int index) => Keys.EntryAt(index).SnapshotEpoch = _epoch;
 
+    /// <summary>The expiry time of the key at an index, or -1 if it has none.</summary>
     public long ExpiryOf(int index) => Keys.EntryAt(index).ExpirySlot is > 0 and int slot ? _expiries.TimeOf(slot) : -1;
 
     /// <summary>
-    /// Records the original index of the next key in the file, so that the loader can restore the order. The index is
-    /// still the original one, because a key is saved before it moves.
+    /// Records the table index of the key that is about to be written early. This is still the index that the key had
+    /// when the snapshot began, because a key is always saved before it moves.
     /// </summary>
     public void RecordOutOfOrder(int index, RdbOutput output)
     {

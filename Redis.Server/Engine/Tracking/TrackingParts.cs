@@ -5,10 +5,13 @@ internal static class TrackingParts
 {
     extension(CommandContext context)
     {
-        /// <summary>This node's tracking table.</summary>
+        /// <summary>
+        /// This node's table of the keys that clients track, created on first use. It sends the invalidation messages.
+        /// </summary>
         public Invalidations Invalidations => context.Parts.Get(static ownerContext =>
         {
             Invalidations invalidations = new(ownerContext.Databases);
+            // As in Redis, a client that runs FLUSHDB or FLUSHALL gets its invalidation messages before the reply.
             ownerContext.OnDatabaseFlushed = () => invalidations.FlushOwnChanges(beforeReply: true);
             return invalidations;
         });

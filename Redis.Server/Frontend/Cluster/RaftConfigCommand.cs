@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// RAFT.CONFIG GET and SET, which earlier versions of RedisRaft had: CONFIG for the raft.* options, named without the
-/// prefix.
+/// RAFT.CONFIG GET and SET, for compatibility with earlier versions of RedisRaft. They work like CONFIG GET and SET on
+/// the raft.* options, whose names are given without the "raft." prefix.
 /// </summary>
 internal static class RaftConfigCommand
 {

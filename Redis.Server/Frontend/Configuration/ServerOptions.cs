@@ -27,7 +27,7 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The modules that the node runs with.</summary>
     public IReadOnlyList<ServerModule> Modules { get; } = [];
 
-    /// <summary>The option sections that the <see cref="Modules"/> have added.</summary>
+    /// <summary>The option objects that the <see cref="Modules"/> have added, one per type.</summary>
     public AttachedParts<ServerOptions> Parts => field ??= new AttachedParts<ServerOptions>(this);
 
     public RaftSection Raft { get; } = new(table);
@@ -174,15 +174,18 @@ internal sealed class ServerOptions(OptionTable table)
     public bool PeersUseTls => Tls.Cluster || Raft.TlsEnabled;
 
     /// <summary>
-    /// The credentials with which nodes authenticate to each other, or null if they do not authenticate. Without a
-    /// cluster user or password, requirepass is used.
+    /// The credentials with which nodes authenticate to each other, or null if they do not authenticate. If neither a
+    /// cluster user nor a cluster password is configured, the password is that of requirepass.
     /// </summary>
     public (string User, string Password)? PeerCredentials =>
         Raft.ClusterPassword.Length > 0 || Raft.ClusterUser != "default" ? (Raft.ClusterUser, Raft.ClusterPassword)
         : Security.RequirePass.Length > 0 ? (Raft.ClusterUser, Security.RequirePass)
         : null;
 
-    /// <summary>raft.addr or, if that is not set, the first externally reachable address with the peer port.</summary>
+    /// <summary>
+    /// The host:port at which other nodes reach this node. It is raft.addr if that is set. Otherwise it is the first
+    /// externally reachable listen address, with <see cref="AdvertisedPort"/>.
+    /// </summary>
     public string AdvertisedAddress =>
         Raft.Address.Length > 0
             ? HostPort.WithoutBrackets(Raft.Address)
@@ -198,7 +201,9 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>The GC heap limit in bytes; 0 if there is none.</summary>
     public long HeapLimit { get; set; }
 
-    /// <summary>The paths from loadmodule directives. They are logged but not loaded.</summary>
+    /// <summary>
+    /// The paths from loadmodule directives. This server cannot load Redis modules, so it only logs the paths.
+    /// </summary>
     public List<string> LoadedModules { get; } = [];
 
     /// <summary>The arguments of RedisRaft's loadmodule directive that match no option. They are logged.</summary>

@@ -2,13 +2,19 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Files of another server in the data directory, other than an RDB file, that seed a new cluster.</summary>
+/// <summary>
+/// Imports the initial data of a new cluster from files that a Redis has left in the data directory, such as its
+/// append-only file. A plain RDB file is loaded without this interface.
+/// </summary>
 internal interface IInitialData
 {
+    /// <summary>Whether the data directory has such files.</summary>
     /// <exception cref="StorageException">The files are incomplete.</exception>
     bool Exists { get; }
 
-    /// <summary>Loads the files; false if there are none, or the RDB file takes precedence.</summary>
+    /// <summary>
+    /// Loads the files. Returns false if there are none, or if an RDB file is newer and should be loaded instead.
+    /// </summary>
     /// <exception cref="StorageException">The files cannot be loaded.</exception>
     bool TryLoad(InitialLoad load);
 }

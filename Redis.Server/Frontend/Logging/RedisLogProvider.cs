@@ -21,6 +21,7 @@ internal sealed class RedisLogProvider(ServerOptions options, LogSink sink) : IL
         // The caller owns the sink.
     }
 
+    /// <summary>Whether a logger belongs to Raft, so that raft.loglevel filters it in addition to loglevel.</summary>
     private static bool IsConsensus(string category) => category.StartsWith("Raft.", StringComparison.Ordinal);
 
     private sealed class Logger(ServerOptions options, LogSink sink, bool isConsensus) : ILogger

@@ -3,7 +3,9 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Decides which requests may have an idempotency token (RAFT.ONCE), and encodes them for the log. Network thread only.
+/// Validates requests that have an idempotency token, and encodes them for the log. <c>RAFT.ONCE token command</c> runs
+/// the command at most once: all nodes store the reply, and a retry with the same token gets the stored reply. Inside
+/// MULTI, <c>RAFT.ONCE token</c> without a command gives the token to the transaction. Network thread only.
 /// </summary>
 internal static class OnceRules
 {
@@ -25,6 +27,7 @@ internal static class OnceRules
             return TokenLengthError;
 
         TransactionQueue queue = client.Transaction;
+        // A token without a command needs an open transaction that has no token yet and does not depend on WATCH.
         if (!OnceCommand.WrapsCommand(OnceCommand.Row, args))
         {
             return !queue.IsOpen ? NoCommandError
@@ -32,6 +35,7 @@ internal static class OnceRules
                 : client.Requests.Watches is not null ? WatchError : null;
         }
 
+        // A token with a command is allowed only outside a transaction.
         return queue.IsOpen ? OneTokenPerTransactionError
             : inside is not null && (inside == OnceCommand.Row || TransactionControl.IsControl(inside, queue)
                 || ChangesClusterFromNode(inside)) ? TokenNotAllowedError(inside)
@@ -39,8 +43,8 @@ internal static class OnceRules
     }
 
     /// <summary>
-    /// Whether a local command changes data or membership. Such a command cannot have a token, because no log entry
-    /// would record the token.
+    /// Whether a command changes data or membership although it runs on the receiving node, not from a log entry of its
+    /// own. Such a command cannot have a token, because no log entry would record the token.
     /// </summary>
     private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
         && (command.IsWrite || command == ClientCommands.Unblock || local.MayChangeCluster
@@ -48,8 +52,8 @@ internal static class OnceRules
                 && command.Name != "raft.config"));
 
     /// <summary>
-    /// The error reply if a transaction with a token has a node-specific reply. Every node stores the reply, so it must
-    /// be the same on all.
+    /// Returns an error reply if a transaction has a token and contains a command whose reply differs between nodes;
+    /// otherwise null. Every node stores the transaction's reply, so the reply must be the same on all nodes.
     /// </summary>
     public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasIdempotencyToken
         && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }
@@ -59,7 +63,10 @@ internal static class OnceRules
     private static byte[] TokenNotAllowedError(Command command) =>
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
 
-    /// <summary>The payload of a request with a token.</summary>
+    /// <summary>
+    /// Builds the log payload of a request with a token. If rename-command is in use, the request is rebuilt with the
+    /// original command names.
+    /// </summary>
     public static ReadOnlyMemory<byte> ToPayload(ClientConnection client, CommandArgs args, Command inside,
         ReadOnlyMemory<byte> frame)
     {
@@ -70,7 +77,8 @@ internal static class OnceRules
     }
 
     /// <summary>
-    /// Builds the payload of a request that was rewritten for the log, and adds back the token that rewriting removed.
+    /// Builds the log payload of a command that was rewritten for the log. Rewriting drops the prefix "RAFT.ONCE
+    /// token", so this method adds it back.
     /// </summary>
     public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame)
     {
@@ -80,6 +88,7 @@ internal static class OnceRules
             client, FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], parser.Args(frame.Span), 0));
     }
 
+    /// <summary>Adds a header with the RESP version in which the reply must be stored. RESP2 needs no header.</summary>
     private static ReadOnlyMemory<byte> WithProtocol(ClientConnection client, ReadOnlyMemory<byte> frame)
     {
         int version = client.Requests.ProtocolVersion;
@@ -87,8 +96,9 @@ internal static class OnceRules
     }
 
     /// <summary>
-    /// Flags the payload if this node is out of memory. Applying it then returns the stored reply if there is one, and
-    /// OOM otherwise.
+    /// Marks the payload as out of memory if this node exceeds maxmemory. The request is not refused at once, because
+    /// it may be a retry. When the entry is applied, a retry gets its stored reply, and a new request gets the OOM
+    /// error.
     /// </summary>
     public static ReadOnlyMemory<byte> WithLimits(ClientServices services, Command command,
         ReadOnlyMemory<byte> payload) =>

@@ -4,18 +4,20 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Keeps the node responsive during a long script. Between two instructions of the script, this class answers other
-/// clients' requests: most get BUSY, and a few, such as SCRIPT KILL, are run. Writes that are already proposed wait for
-/// the script to end. Apply thread only.
+/// Keeps the node responsive during a long script. The script occupies the apply thread, so it periodically calls this
+/// class to answer other clients' requests. Most get BUSY, and a few, such as SCRIPT KILL, are run. Writes that are
+/// already proposed wait for the script to end. Apply thread only.
 /// </summary>
 internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
     CommandMeter meter, IRequestHost host) : IScriptHost
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    // The request queues (one per connection) of the clients that have work waiting for the apply thread.
     private readonly HashSet<RequestStream> _streams = [];
 
-    // The engine's own writer holds the script's reply.
+    // A separate writer for the replies to other clients, because the engine's writer holds the script's reply.
     private readonly RespWriter _reply = responder.CreateWriter(canBeDropped: false);
+    // How many items of the apply loop's queue have been examined during the current script.
     private int _visited;
 
     public long BusyThreshold => host.BusyThreshold;
@@ -52,26 +54,32 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         responder.Flush();
     }
 
+    /// <summary>Notes the client of a waiting work item, unless it is the client that runs the script.</summary>
     private void Visit(in Work work)
     {
         if (work.Stream is { } stream && stream != responder.Running)
             _streams.Add(stream);
     }
 
-    /// <summary>False if the request has to wait for the end of the script.</summary>
+    /// <summary>
+    /// Writes the reply to a request into <see cref="_reply"/>. Returns false if the request has to wait for the end of
+    /// the script.
+    /// </summary>
     private bool TryWriteReply(RequestStream stream, ClientRequest request)
     {
         _reply.Clear();
         _reply.Version = stream.ProtocolVersion;
         _reply.IsMuted = stream.WantsNoReply;
 
-        // During a script, reads get BUSY or return no data, so they need not wait for a read index.
+        // These reads wait for a read index (Confirming) or for a log entry (Repeating). During a script, a read gets
+        // BUSY or returns no data, so it need not wait.
         if (request.State is RequestState.Confirming or RequestState.Repeating)
             request.MarkReady();
 
         bool mayRun = request.Command is { } command && (command.Has(CommandFlags.AllowBusy) || command.RunsOnReceipt);
         switch (request.State)
         {
+            // The reply already exists, and does not come from another shard group.
             case RequestState.Resolved when !request.WasRelayed:
                 meter.Answered(request, stream);
                 _reply.Raw(request.Reply.Span);
@@ -84,6 +92,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
                 return true;
             case RequestState.Ready when stream.Client.ExecuteLocal(request, _reply):
                 return true;
+            // ExecuteLocal has started the command, and its reply follows later.
             case RequestState.Ready:
                 request.MarkDeferred();
                 return false;
@@ -93,8 +102,9 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
     }
 
     /// <summary>
-    /// Runs SCRIPT KILL, FUNCTION KILL, FUNCTION STATS or WATCH. A watch that begins in the middle of a script sees
-    /// more changes than one that begins after it, so EXEC may abort needlessly, but never runs wrongly.
+    /// Runs SCRIPT KILL, FUNCTION KILL, FUNCTION STATS or WATCH. The command borrows the script's context, whose state
+    /// is saved and restored. A WATCH that begins in the middle of a script also sees the script's remaining writes.
+    /// EXEC may then abort needlessly, but it never runs when it should abort.
     /// </summary>
     private void RunRead(ClientRequest request, WatchSet? watches)
     {
@@ -105,7 +115,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         Databases databases = context.Databases;
         int database = context.Keyspace.Number;
         context.Select(envelope.Database);
-        (RespWriter reply, WatchSet? watched, long leaderClock, bool metDueKey) =
+        (RespWriter reply, WatchSet? watched, long leaderClock, bool sawExpiredKey) =
             (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey);
         (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey) = (_reply, watches, 0, false);
         try
@@ -116,7 +126,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         {
             context.Select(database);
             (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey) =
-                (reply, watched, leaderClock, metDueKey);
+                (reply, watched, leaderClock, sawExpiredKey);
         }
     }
 }

@@ -7,13 +7,14 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class TlsCiphers
 {
-    // OpenSSL's names leave some words out and abbreviate others.
+    // The parts of a suite's name that OpenSSL spells differently from IANA.
     private static readonly (string OpenSsl, string Iana)[] Words =
     [
         ("AES128", "AES_128"), ("AES256", "AES_256"), ("CAMELLIA128", "CAMELLIA_128"), ("CAMELLIA256", "CAMELLIA_256"),
         ("CHACHA20-POLY1305", "CHACHA20_POLY1305_SHA256"),
     ];
 
+    // The words with which the cipher part of a name can begin. The key exchange comes before it.
     private static readonly string[] Ciphers = ["AES_", "CAMELLIA_", "CHACHA20_", "ARIA"];
 
     private static readonly TlsCipherSuite[] DefaultTls12Suites =
@@ -58,6 +59,7 @@ internal static class TlsCiphers
     private static string[] Split(string list) => list.Split([':', ',', ' '], StringSplitOptions.RemoveEmptyEntries);
 
     private static TlsCipherSuite Find(string option, string name, string iana) =>
+        // Enum.TryParse also accepts a number, which is not a cipher name.
         Enum.TryParse(iana, ignoreCase: true, out TlsCipherSuite suite) && !char.IsAsciiDigit(iana[0])
             ? suite
             : throw new FormatException($"{option}: '{name}' is not a known cipher. Name each one, such as ECDHE-RSA-AES128-GCM-SHA256; keywords such as HIGH or !aNULL are not supported");
@@ -80,6 +82,7 @@ internal static class TlsCiphers
         text = text.Replace('-', '_');
         int cipher = Ciphers.Select(word => text.IndexOf(word, StringComparison.Ordinal)).Where(at => at >= 0)
             .DefaultIfEmpty(0).Min();
+        // OpenSSL's names without a key exchange mean RSA.
         string exchange = cipher == 0 ? "RSA" : text[..(cipher - 1)];
         string rest = text[cipher..];
         // OpenSSL's names without a mode mean CBC.

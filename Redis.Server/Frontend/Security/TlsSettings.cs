@@ -19,6 +19,7 @@ internal sealed class TlsSettings
         Client = client;
     }
 
+    /// <summary>The options for inbound connections.</summary>
     public SslServerAuthenticationOptions Server { get; }
 
     /// <summary>When the certificates expire.</summary>
@@ -61,6 +62,8 @@ internal sealed class TlsSettings
                 EnabledSslProtocols = protocols,
                 CipherSuitesPolicy = ciphers,
                 AllowRenegotiation = false,
+                // A client may omit its certificate unless tls-auth-clients is yes. A certificate that it does present
+                // must be valid.
                 RemoteCertificateValidationCallback = (stream, certificate, chain, errors) => certificate is null
                     ? tls.AuthClients != TlsClientAuthentication.Yes
                         || Reject(stream, "it showed no certificate, which tls-auth-clients asks for")
@@ -89,8 +92,9 @@ internal sealed class TlsSettings
     }
 
     /// <summary>
-    /// Builds client options for the command-line tools. They present a certificate if one is configured, and trust the
-    /// CAs of tls-ca-cert-*, or else the system's.
+    /// Builds client options for the command-line tools, as a function of the target host. A tool presents a
+    /// certificate if one is configured. It trusts the CAs of tls-ca-cert-*, or else the system's CAs.
+    /// <paramref name="trustsAnyone"/> turns verification off.
     /// </summary>
     /// <exception cref="FormatException">An option or file is missing, unreadable or invalid.</exception>
     public static Func<string, SslClientAuthenticationOptions> ForTool(ServerOptions options, bool trustsAnyone)
@@ -185,7 +189,7 @@ internal sealed class TlsSettings
         return policy;
     }
 
-    /// <summary>Matches the usual PEM extensions and the names created by openssl rehash.</summary>
+    /// <summary>Matches the usual PEM extensions, and the extensions .0 to .9 that openssl rehash creates.</summary>
     private static bool IsCertificateFile(string path) =>
         Path.GetExtension(path) is ".pem" or ".crt" or ".cer" or [_, >= '0' and <= '9'];
 
@@ -216,6 +220,7 @@ internal sealed class TlsSettings
             X509Certificate2 certificate = passphrase.Length > 0
                 ? X509Certificate2.CreateFromEncryptedPemFile(certPath, passphrase, keyPath)
                 : X509Certificate2.CreateFromPemFile(certPath, keyPath);
+            // The file's first certificate is this node's own. The rest are the intermediates.
             chain.RemoveAt(0);
             return SslStreamCertificateContext.Create(
                 TlsHandshake.PrepareCertificate(certificate), chain, offline: true);

@@ -5,8 +5,9 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Takes one backup of all groups of a cluster. It includes every write that was acknowledged before it started.
-/// Followers produce the snapshots where possible, and a change of leader does not interrupt it.
+/// Takes one backup of all shard groups (Raft groups) of a cluster. The backup includes every write that was
+/// acknowledged before it started. Followers produce the snapshots where possible, and a change of leader does not
+/// interrupt the backup.
 /// </summary>
 /// <param name="access">The credentials for all nodes.</param>
 /// <param name="addresses">The addresses of one or more nodes of a group.</param>
@@ -58,6 +59,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
     }
 
+    /// <summary>
+    /// Pauses slot migrations, streams a snapshot of every group into the store, and verifies the stored file. The
+    /// groups take their snapshots at different moments, so a key that migrated meanwhile could be missing from all of
+    /// them. If any key has moved, the method starts again.
+    /// </summary>
     private (string Name, BackupContents Contents) Write()
     {
         long start = Stopwatch.GetTimestamp();
@@ -66,16 +72,17 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         {
             IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(access, addresses);
             DateTimeOffset time = WaitForFreeName(groups[0].Id);
-            using SlotHold hold = new(access, groups);
-            IReadOnlyList<BackedUpGroup>? saved = hold.TryBegin();
-            if (saved is not null)
+            using SlotHold pause = new(access, groups);
+            IReadOnlyList<BackedUpGroup>? slotOwners = pause.TryBegin(); // null while keys are still migrating
+            if (slotOwners is not null)
             {
-                using SnapshotStreams snapshots = SnapshotStreams.Of(groups, RequestSnapshot, hold.Renew);
+                using SnapshotStreams snapshots = SnapshotStreams.Of(groups, RequestSnapshot, pause.Renew);
                 using CancellationTokenRegistration stopping = stop.Register(snapshots.Dispose);
-                if (hold.VerifyNothingMoved())
+                if (pause.VerifyNothingMoved())
                 {
                     BackupContents contents =
-                        new(time, [.. saved.Zip(snapshots.Files, (share, file) => share with { Size = file.Length })]);
+                        new(time, [.. slotOwners.Zip(snapshots.Files,
+                            (owner, file) => owner with { Size = file.Length })]);
                     string name = BackupName.Create(time, groups[0].Id);
                     store.Put(name, stream => BackupArchive.Write(stream, contents, snapshots.Files),
                         stream => BackupArchive.Read(stream, onChunk: (_, _) => stop.ThrowIfCancellationRequested()));
@@ -85,8 +92,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
             // After the timeout, fail at once if migrations could not be paused. If they were paused but keys moved
             // during the snapshots, allow several attempts, because one slow attempt can use up the timeout.
-            if (Stopwatch.GetElapsedTime(start) > MigrationTimeout && (saved is null || ++attempts == MaxAttempts))
-                throw new IOException(hold.FailureReason);
+            if (Stopwatch.GetElapsedTime(start) > MigrationTimeout
+                && (slotOwners is null || ++attempts == MaxAttempts))
+            {
+                throw new IOException(pause.FailureReason);
+            }
 
             stop.WaitHandle.WaitOne(PollInterval);
             stop.ThrowIfCancellationRequested();
@@ -97,6 +107,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     private (RespClient Client, Stream File) RequestSnapshot(MappedGroup group)
     {
         List<string> reasons = [];
+        // The leader is the first address. Try it last.
         foreach (string address in (string[])[.. group.Addresses.Skip(1), group.Addresses[0]])
         {
             stop.ThrowIfCancellationRequested();
@@ -133,7 +144,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
         catch (IOException)
         {
-            used = []; // a store need not allow listing, unless old backups are to be deleted
+            used = []; // listing may be forbidden; only deleting old backups requires it
         }
 
         while (true)

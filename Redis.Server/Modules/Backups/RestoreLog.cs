@@ -2,7 +2,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Logs the beginning and the end of a restore, and warns repeatedly while one makes no progress.</summary>
+/// <summary>
+/// Writes to the server log when the restore of a backup begins and ends, and warns repeatedly while a restore makes no
+/// progress.
+/// </summary>
 internal sealed class RestoreLog(RestoreState restoring, Func<long> now, ILogger logger) : IDisposable
 {
     private const double StalledSeconds = 10;
@@ -14,7 +17,8 @@ internal sealed class RestoreLog(RestoreState restoring, Func<long> now, ILogger
     private long _warnedAt;
 
     /// <summary>
-    /// Subscribes to restores. Call it before the log is replayed, which may leave a restore unfinished.
+    /// Subscribes to the restore events. Call it before the Raft log is replayed at startup, because the replay may
+    /// begin a restore that never ends.
     /// </summary>
     public RestoreLog Attach()
     {

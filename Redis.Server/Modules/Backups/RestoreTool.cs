@@ -9,7 +9,10 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="Replaces">Whether the cluster's existing data may be deleted.</param>
 internal sealed record RestoreRequest(IReadOnlyList<IReadOnlyList<string>> Groups, NodeAccess Access, bool Replaces);
 
-/// <summary>The subcommand <c>restore</c>.</summary>
+/// <summary>
+/// The command-line tool <c>restore</c>. It loads a stored backup into a cluster. With --until or --before, it first
+/// builds a backup of that moment by replaying the archived log.
+/// </summary>
 internal sealed class RestoreTool(SubcommandSyntax syntax)
 {
     private readonly Lazy<IReadOnlyList<IReadOnlyList<string>>> _groups = syntax.Positional("host:port,...",
@@ -78,6 +81,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     {
         (string from, string cluster) = (_from.Value[^1], _cluster.Value ?? "");
         (IBackupStore store, string? file) = BackupStores.Find(from, _timeout.Value, stop);
+        // In order of precedence: the file that --from names, the backup that --name names, or the newest backup.
         return (store, file ?? (_name.Value is { Length: > 0 } given ? given : null)
             ?? new BackupCatalog(store).Choose(cluster, () => _dryRun.Value ? [] : preflight.GroupIds, context.Report)
             ?? throw new IOException(
@@ -90,8 +94,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         foreach (string path in _from.Value)
             replay.AddSource(path, _timeout.Value);
 
-        // The target's group ids help to choose among the archived logs only with --replace. Without it the target is a
-        // new, empty cluster, and the log to replay is that of another cluster.
+        // The archive may hold the logs of several clusters. With --replace, the destination cluster's group ids help
+        // to choose among them. Without --replace, the destination is a new cluster, whose ids match no archived log.
         return replay.Build(target, _cluster.Value ?? "", () => _replace.Value ? preflight.GroupIds : []);
     }
 }

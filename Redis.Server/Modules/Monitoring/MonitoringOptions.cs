@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>Where the HTTP endpoint listens.</summary>
+/// <summary>The options for the HTTP endpoint that serves Prometheus metrics and the cluster's status page.</summary>
 internal sealed class MonitoringOptions(OptionTable table)
 {
     private readonly IntegerOption _metricsPort = table.BeginSection(OptionSection.Diagnostics).Add(new IntegerOption(
@@ -14,6 +14,8 @@ internal sealed class MonitoringOptions(OptionTable table)
         "metrics-bind", [], ' ', "addresses", OptionFlags.Immutable | OptionFlags.NotInRedis,
         "Addresses for metrics-port, written as in bind; empty: those of bind."));
 
-    /// <summary>The listen addresses of the metrics endpoint; if empty, those of bind are used.</summary>
+    /// <summary>
+    /// The listen addresses of the metrics endpoint. If empty, the addresses of the "bind" option are used.
+    /// </summary>
     public IReadOnlyList<string> MetricsBind => _metricsBind.Value;
 }

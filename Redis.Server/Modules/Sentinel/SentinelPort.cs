@@ -3,7 +3,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sentinel;
 
-/// <summary>sentinel-port, on which the node behaves as a Redis Sentinel and serves no data.</summary>
+/// <summary>
+/// The listener on sentinel-port. On this port the node behaves as a Redis Sentinel, so that clients can find the
+/// leader, and serves no data.
+/// </summary>
 internal sealed class SentinelPort(int port, CommandTable commands, SentinelView view) : IModulePort
 {
     // The commands of a Redis Sentinel.

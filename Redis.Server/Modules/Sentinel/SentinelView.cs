@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
-/// The cluster as a Redis Sentinel would describe it. The leader is the master; during an election the previous leader
-/// is reported as the master, and as down. No monitoring processes are needed, because each node knows the leader.
-/// Apply thread only.
+/// The cluster as a Redis Sentinel would describe it. The leader is the master. During an election, the previous leader
+/// is still reported as the master, but marked as down. No monitoring processes are needed, because each node knows the
+/// leader. Apply thread only.
 /// </summary>
 internal sealed class SentinelView(
     IConsensus consensus, PeerMesh mesh, NodeIdentity self, ServerOptions options, Channels channels)
@@ -17,7 +17,10 @@ internal sealed class SentinelView(
     // Without sentinel-name any name is accepted, and events are published under each name that a client has used.
     private readonly List<string> _names = [DefaultName];
     private Raft.Core.Member? _master;
-    private int _lastLeader; // a node that has just joined learns the leader's id before it learns the membership
+
+    // The last known leader's id. It is kept besides _master, because a node that has just joined learns this id before
+    // it learns the members.
+    private int _lastLeader;
     private bool _isDown;
 
     /// <summary>The pub/sub channels of sentinel-port.</summary>
@@ -36,7 +39,10 @@ internal sealed class SentinelView(
     private Raft.Core.Member? PreviousMaster =>
         _master ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeader);
 
-    /// <summary>Whether a master name refers to this cluster. Any name does unless sentinel-name is set.</summary>
+    /// <summary>
+    /// Whether a master name refers to this cluster. If sentinel-name is not set, every name does, and the name is
+    /// remembered for publishing events. False while no leader has been known.
+    /// </summary>
     public bool AcceptsName(string name)
     {
         if (Master is null)
@@ -53,7 +59,7 @@ internal sealed class SentinelView(
         member.Id == self.NodeId || mesh.IsConnected(member.Id);
 
     /// <summary>
-    /// A member's Sentinel address. All nodes must have the same distance between port and sentinel-port.
+    /// Returns a member's Sentinel address. It assumes that sentinel-port minus port is the same on all nodes.
     /// </summary>
     public (string Host, int Port) SentinelOf(Raft.Core.Member member)
     {
@@ -99,12 +105,17 @@ internal sealed class SentinelView(
         _isDown = false;
     }
 
+    /// <summary>
+    /// Publishes an event under each master name, on sentinel-port and on the client ports. <paramref name="details"/>
+    /// builds the message from the master name and a function that formats a member as "host port".
+    /// </summary>
     private void Publish(string eventName, Func<string, Func<Raft.Core.Member, string>, string> details)
     {
         byte[] channel = Encoding.ASCII.GetBytes(eventName);
         foreach (string name in Names)
         {
-            // sentinel-port uses TLS only if the node has no plain port.
+            // Announce the members' non-TLS ports, because sentinel-port uses TLS only on a node that has no other
+            // kind. On such a node, withTls makes no difference.
             string message = details(name, member => Endpoint(member, withTls: false));
             Channels.Publish(channel, Encoding.UTF8.GetBytes(message));
             PublishToClients(channel, endpoint => details(name, endpoint));

@@ -5,9 +5,14 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>The managed functions of the Lua "redis" table, such as redis.call.</summary>
+/// <remarks>
+/// Each function returns the number of results that it has pushed. To raise a Lua error, it returns two:
+/// <see cref="LuaMachine.ErrorSentinel"/> and the error. Every replica runs the script and must get the same results,
+/// so newer behavior depends on <c>context.Version</c>, the feature level that all members support.
+/// </remarks>
 internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, Action<int, string> log) : IDisposable
 {
-    // The instructions charged for each command, in addition to the charge for the size of its reply.
+    // The instructions charged for each command. Its reply costs one more instruction per 16 bytes.
     private const int CallCost = 100;
 
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
@@ -35,6 +40,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         Run = run;
         Version = 2;
+        // A read may fail when this node runs out of memory. A script in a log entry must not, because replicas would
+        // diverge.
         _frame.CanBeDropped = _reply.CanBeDropped = !context.IsApplying;
     }
 
@@ -114,25 +121,29 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         }
     }
 
+    /// <summary>Runs a query about this node. The script gets the leader's reply.</summary>
     private void RunNodeLocal(NodeLocalHandler handler, CommandArgs args)
     {
-        using RespWriter own = new() { Version = Version };
-        handler(args, own);
-        WriteLeaderReply(own);
+        using RespWriter localReply = new() { Version = Version };
+        handler(args, localReply);
+        WriteLeaderReply(localReply);
     }
 
+    /// <summary>
+    /// Runs an ordinary command whose reply differs between nodes. The script gets the leader's reply.
+    /// </summary>
     private void RunWithAgreedReply(Command command, CommandArgs args)
     {
-        using RespWriter own = new() { Version = Version };
-        context.Reply = own;
+        using RespWriter localReply = new() { Version = Version };
+        context.Reply = localReply;
         context.Run(command, args);
-        WriteLeaderReply(own);
+        WriteLeaderReply(localReply);
     }
 
     /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
-    private void WriteLeaderReply(RespWriter own)
+    private void WriteLeaderReply(RespWriter localReply)
     {
-        if (context.Scripts.Monitor.GetAgreedReply(own.Written.ToArray()) is { } agreed)
+        if (context.Scripts.Monitor.GetAgreedReply(localReply.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
             _reply.Error("ERR this node gets a snapshot instead"u8); // the script is abandoned
@@ -166,8 +177,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return "ERR This Redis command is not allowed from script";
         if (context.Caller?.CheckScriptCall(command, args, context.DenialObserver) is { } forbidden)
             return $"ERR {forbidden}";
-        if (context.Slots?.RefusalInScript(command, args) is { } elsewhere)
-            return elsewhere;
+        if (context.Slots?.RefusalInScript(command, args) is { } slotError)
+            return slotError;
         if (Run.IsReadOnly && command.MayWrite)
             return "ERR Write commands are not allowed from read-only scripts.";
         if (context.Forbids(command))
@@ -219,8 +230,9 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     }
 
     /// <summary>
-    /// Whether the written data exceeds the script's size limit. IsDropped alone is not deterministic, because it
-    /// depends on the capacity of the writer's current buffer.
+    /// Whether the written data exceeds the script's size limit. A writer discards its data (IsDropped) only when it
+    /// has to grow past the limit. That depends on its buffer's capacity, which differs between nodes, so the length is
+    /// checked too.
     /// </summary>
     private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > machine.MaxResultLength;
 
@@ -237,7 +249,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     }
 
     /// <summary>
-    /// Reports incorrect use of the library (luaPushError). The error is raised, or returned by redis.pcall.
+    /// Reports incorrect use of the library, like Redis's luaPushError. The error is raised, or for redis.pcall
+    /// returned as a value.
     /// </summary>
     private int Fail(LuaThread lua, string problem, bool raises = true)
     {

@@ -27,16 +27,22 @@ internal enum LuaOutcome
 /// A Lua state with limits on memory and executed instructions. Scripts run in a coroutine, so that the count hook can
 /// stop them by yielding. Unlike an error, a yield cannot be caught by pcall and is safe from managed code.
 /// </summary>
+/// <remarks>
+/// Every replica runs the same script and must stop it at the same point. Instruction counts are the same on all
+/// replicas, but memory use is not. A script therefore pauses after each fixed amount of work (<see cref="OnPause"/>),
+/// and the leader decides for all replicas whether it continues. A failure of this node alone (a node fault) must not
+/// become the script's result, so <see cref="Run"/> throws it.
+/// </remarks>
 internal sealed unsafe class LuaMachine : IDisposable
 {
-    /// <summary>The chunk name of Prelude.lua.</summary>
+    /// <summary>The chunk name of Prelude.lua, this server's own Lua code. Error locations skip it.</summary>
     public const string PreludeChunk = "=redis";
 
     // Instructions between two checks of the limits.
     private const int HookInterval = 1000;
 
-    // A script's work is the sum of its instructions and allocations, measured in bytes. One instruction counts as this
-    // many bytes, which covers its time and the small allocations that LuaHeap does not charge.
+    // A script's work is measured in bytes: the bytes that it allocates, plus this many for each instruction. The
+    // number stands for an instruction's time and for the small allocations that LuaHeap does not count.
     private const int InstructionBytes = 25;
 
     // The maximum work between two pauses, regardless of the memory limit: five million instructions.
@@ -52,12 +58,14 @@ internal sealed unsafe class LuaMachine : IDisposable
     private readonly Func<bool> _shouldContinue;
     private readonly Func<bool> _pause;
     private LuaThread _script;
+    // The Lua thread in which the count hook last ran.
     private nint _current;
     private long _instructionsLeft;
     private long _instructionLimit;
     private long _memoryLimit;
     private long _usedAtStart;
     private long _workBetweenPauses;
+    // The value of WorkDone at which the script pauses next.
     private long _nextPause;
     private bool _isStopping;
     private NodeFaultException? _failure;
@@ -112,7 +120,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             if (ScriptMemory <= _memoryLimit)
                 return false;
-            if (_heap.PendingBytes == 0) // inside an allocation, Lua has just run a collection
+            // Bytes are pending only if the pause is inside an allocation. Lua has then just collected garbage.
+            if (_heap.PendingBytes == 0)
                 _ = LuaApi.lua_gc(_current, LuaApi.CollectAll);
             return ScriptMemory > _memoryLimit;
         }
@@ -164,9 +173,10 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public void CompleteSetup()
     {
+        // Generational mode frees objects promptly, which ObjectSpace (the allocator that gives objects the same
+        // addresses on every replica) depends on. Only Linux has that allocator. Also, this way of calling the
+        // variadic lua_gc does not work on every platform.
         if (!OperatingSystem.IsLinux())
-        // Only Linux has an ObjectSpace, which depends on prompt collection. Also, this way of calling the variadic
-        // lua_gc does not work on every platform.
         {
             return;
         }
@@ -175,7 +185,10 @@ internal sealed unsafe class LuaMachine : IDisposable
         _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
     }
 
-    /// <summary>Prepares the heap for a script. Call before pushing any value that the script can see.</summary>
+    /// <summary>
+    /// Prepares the heap for a script, collecting the garbage of earlier scripts if necessary. Call it before pushing
+    /// any value that the script can see.
+    /// </summary>
     public void Begin()
     {
         if (_heap.TryBeginScript())
@@ -202,6 +215,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         _failure = null;
         LuaApi.lua_sethook(_script.Handle, &OnCount, LuaApi.MaskCount, HookInterval);
         int results;
+        // The heap may refuse an allocation only while Lua code runs, because the resulting Lua error must not unwind
+        // through managed frames.
         _heap.CanRefuse = true;
         int status = LuaApi.lua_resume(_script.Handle, _main, arguments, &results);
         _heap.CanRefuse = false;
@@ -294,18 +309,22 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     private static LuaMachine FromState(nint state) => (LuaMachine)GCHandle.FromIntPtr(*ExtraSpace(state)).Target!;
 
+    /// <summary>
+    /// The entry point of every call from Lua to a managed function. The closure's first upvalue (at RegistryIndex - 1)
+    /// is the function's index in <see cref="_functions"/>.
+    /// </summary>
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
     private static int Dispatch(nint state)
     {
         LuaMachine machine = FromState(state);
         LuaThread lua = new(state);
-        bool wasGuarded = machine._heap.CanRefuse;
+        bool couldRefuse = machine._heap.CanRefuse;
         machine._heap.CanRefuse = false;
         int results;
         try
         {
-            // After a failure of this node (NodeFaultException), a script may catch the error with pcall and run
-            // briefly, so refuse all further calls.
+            // A script may catch the error of a node fault with pcall and run on briefly. Refuse all its calls from
+            // then on.
             results = machine._failure is not null ? machine.RaiseFailure(lua)
                 : machine._functions[(int)LuaApi.lua_tointegerx(state, LuaApi.RegistryIndex - 1, null)](lua);
         }
@@ -323,10 +342,11 @@ internal sealed unsafe class LuaMachine : IDisposable
             results = machine.RaiseFailure(lua);
         }
 
-        machine._heap.CanRefuse = wasGuarded;
+        machine._heap.CanRefuse = couldRefuse;
         return results;
     }
 
+    /// <summary>Pushes the two results with which a managed function raises a Lua error. Returns their count.</summary>
     private int Raise(LuaThread lua, string message)
     {
         lua.Top = 0;
@@ -376,6 +396,7 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     private bool ShouldContinue() => OnPoll() && (WorkDone < _nextPause || Pause());
 
+    /// <summary>The count hook, which Lua calls every <see cref="HookInterval"/> instructions.</summary>
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
     private static void OnCount(nint state, nint activation)
     {
@@ -384,6 +405,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         machine._instructionsLeft -= HookInterval;
         if (machine._instructionsLeft > 0 && !machine._isStopping && machine.InvokeCallback(machine._shouldContinue))
             return;
+        // Stop the script by yielding. Lua cannot yield everywhere, so from now on try after every instruction.
         LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, 1);
         if (LuaApi.lua_isyieldable(state) != 0)
             LuaApi.lua_yieldk(state, 0, 0, 0);

@@ -44,8 +44,9 @@ internal static class BitFieldCommands
     }
 
     /// <summary>
-    /// Validates all operations before any is executed. <paramref name="lastWritten"/> is the highest bit written, or
-    /// -1 if all only read.
+    /// Validates all operations before any is executed. Returns false after replying with an error.
+    /// <paramref name="count"/> is the number of operations. <paramref name="lastWritten"/> is the offset of the
+    /// highest bit that they write, or -1 if none writes.
     /// </summary>
     private static bool TryCheck(CommandContext context, CommandArgs args, out int count, out long lastWritten)
     {
@@ -77,6 +78,7 @@ internal static class BitFieldCommands
     {
         if (!context.TryWriteString(args[1], out RedisValue value, out int entry))
             return;
+        // Creating or growing the string is a change, even if every field keeps its value.
         bool isChanged = value.IsNone || value.Length <= lastWritten >> 3;
         value = BitmapCommands.GrowToBit(context, args[1], value, entry, lastWritten);
         Span<byte> bytes = value.Buffer[..value.Length];
@@ -91,19 +93,22 @@ internal static class BitFieldCommands
                 continue;
             }
 
+            // SET is computed as operand + 0, and INCRBY as old + operand, so that both share the overflow handling.
+            // TryAdd returns false on an overflow under OVERFLOW FAIL.
             bool isSet = step.Action == BitFieldAction.Set;
             if (!step.Field.TryAdd(isSet ? step.Operand : old, isSet ? 0 : step.Operand, step.Overflow,
-                out long fitted))
+                out long newValue))
             {
                 context.Reply.Null();
                 continue;
             }
 
-            int first = (int)(step.Bit >> 3);
-            context.Keyspace.BufferForWrite(value, first, (int)(step.LastBit >> 3) - first + 1);
-            step.Field.Set(bytes, step.Bit, fitted);
-            isChanged |= old != fitted;
-            context.Reply.Integer(isSet ? old : fitted);
+            // Announce the bytes that will change, so that a snapshot in progress can save their old content.
+            int firstByte = (int)(step.Bit >> 3);
+            context.Keyspace.BufferForWrite(value, firstByte, (int)(step.LastBit >> 3) - firstByte + 1);
+            step.Field.Set(bytes, step.Bit, newValue);
+            isChanged |= old != newValue;
+            context.Reply.Integer(isSet ? old : newValue);
         }
 
         if (isChanged)

@@ -27,8 +27,8 @@ internal static class GeoArguments
     }
 
     /// <summary>
-    /// Parses the radius and unit at <paramref name="position"/>. The radius stays in that unit, whose length is
-    /// returned in metres. Returns false after replying with an error.
+    /// Parses the radius and unit at <paramref name="position"/>. The radius is not converted; <paramref name="unit"/>
+    /// is the number of metres per unit. Returns false after replying with an error.
     /// </summary>
     public static bool TryParseRadius(CommandContext context, CommandArgs args, int position, out double radius,
         out double unit)
@@ -84,6 +84,7 @@ internal static class GeoArguments
     /// <summary>Writes a distance, formatted like printf's %.4f.</summary>
     public static void ReplyDistance(RespWriter reply, double distance)
     {
+        // Large enough for any double in fixed-point notation.
         Span<byte> text = stackalloc byte[400];
         distance.TryFormat(text, out int length, "F4", CultureInfo.InvariantCulture);
         reply.BulkString(text[..length]);
@@ -94,6 +95,7 @@ internal static class GeoArguments
     {
         RespWriter reply = context.Reply;
         reply.ArrayHeader(2);
+        // Redis 8.8 formats coordinates like any other double. Redis 7.0 uses 17 decimals.
         if (context.UsesRedis88Replies)
         {
             reply.Double(point.Longitude);

@@ -39,6 +39,7 @@ internal readonly ref struct LexBound : IScoreBound
 
     public static LexBound Highest => new(1);
 
+    /// <summary>Whether the member sorts before this bound. The score is ignored.</summary>
     public bool IsAbove(double score, scoped ReadOnlySpan<byte> member)
     {
         if (_infinity != 0)
@@ -55,6 +56,7 @@ internal readonly ref struct LexBound : IScoreBound
         if (_infinity < 0 || end._infinity > 0)
             return false;
         int order = _member.SequenceCompareTo(end._member);
+        // With the same member at both ends, the range is empty unless both ends include that member.
         return order > 0 || (order == 0 && (_isAfterMember || !end._isAfterMember));
     }
 }

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>A leaf of a <see cref="ScoreTree"/>: sorted entries, linked to the neighbouring leaves.</summary>
+/// <summary>
+/// A leaf of a <see cref="ScoreTree"/>, the B+ tree that orders a large sorted set. It holds sorted entries, and is
+/// linked to the neighbouring leaves.
+/// </summary>
 internal sealed class ScoreTreeLeaf : ScoreTreeNode
 {
     private const int MaxEntries = 64;
@@ -16,13 +19,16 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
     public override ScoreEntry Lowest
     {
         get => _entries[0];
-        set { } // a leaf's first entry is its bound
+        set { } // only inner nodes store a separate lower bound
     }
 
     protected override int Capacity => MaxEntries;
 
     public ref readonly ScoreEntry this[int index] => ref _entries[index];
 
+    /// <summary>
+    /// Inserts an entry. Returns the new right sibling if the leaf had to be split, and otherwise null.
+    /// </summary>
     public override ScoreTreeNode? Insert(in ScoreEntry entry)
     {
         int at = CountBelow(new EntryBound(entry.Score, entry.Member));
@@ -34,8 +40,9 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         ScoreTreeLeaf right = new() { Previous = this, Next = Next };
         if (Next != null)
             Next.Previous = right;
-        // Sets are often filled in order, so an insert at either end of the tree keeps all old entries in one full leaf
-        // and starts an empty one, instead of splitting in half.
+        // "kept" is the number of entries that stay in this leaf, normally half. But sets are often filled in order,
+        // which would leave every leaf half empty. So an insert at either end of the tree keeps all old entries
+        // together in one full leaf, and the new entry gets a leaf of its own.
         int kept = at == MaxEntries && Next == null ? MaxEntries : at == 0 && Previous == null ? 0 : MaxEntries / 2;
         Next = right;
         MoveToRight(right, MaxEntries - kept);
@@ -46,6 +53,9 @@ internal sealed class ScoreTreeLeaf : ScoreTreeNode
         return right;
     }
 
+    /// <summary>
+    /// Removes up to <paramref name="count"/> entries from a position on. Returns how many were removed.
+    /// </summary>
     public override int RemoveAt(int rank, int count)
     {
         int removed = Math.Min(count, Count - rank);

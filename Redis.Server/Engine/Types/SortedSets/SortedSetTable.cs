@@ -3,7 +3,8 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A large sorted set: a table from member to score, and the order in a tree. Both share the members' bytes.
+/// The encoding of a large sorted set: a hash table from member to score, and a tree that orders the members by score.
+/// The table and the tree share each member's byte array.
 /// </summary>
 internal sealed class SortedSetTable
 {
@@ -20,11 +21,12 @@ internal sealed class SortedSetTable
 
     public int Count => _scores.Count;
 
+    /// <summary>The estimated memory use, including 40 bytes for this object.</summary>
     public long MemoryBytes => 40 + _scores.TableBytes + _order.MemoryBytes + _memberBytes;
 
     public ScoreTree Order => _order;
 
-    /// <summary>The members in the table's own order.</summary>
+    /// <summary>The members and their scores, in the hash table's order rather than by score.</summary>
     public Dict<double> Members => _scores;
 
     /// <summary>The length of the longest member, computed in O(n).</summary>
@@ -40,7 +42,8 @@ internal sealed class SortedSetTable
     }
 
     /// <summary>
-    /// Returns a copy-on-write view of the members and scores, readable by index and without the tree.
+    /// Returns a copy-on-write view of the members and scores. Its tree is empty, so enumerate it through
+    /// <see cref="Members"/>.
     /// </summary>
     public SortedSetTable Freeze() => new(_scores.Freeze());
 

@@ -23,14 +23,15 @@ internal ref struct ProducerArguments
     public ReadOnlySpan<byte> Id { get; private set; }
 
     /// <summary>
-    /// The IDMPAUTO id as release 0.2.0 of this server computed it, because a stream may still store such ids. Empty
-    /// without IDMPAUTO.
+    /// The IDMPAUTO id in the format of this server's release 0.2.0. It is still computed, because a stream may store
+    /// ids from that release. Empty without IDMPAUTO.
     /// </summary>
     public ReadOnlySpan<byte> LegacyId { get; private set; }
 
     /// <summary>
-    /// Parses the option at <paramref name="index"/> and advances past it. Returns false for any other argument, or
-    /// after replying with an error (<paramref name="hasFailed"/>).
+    /// Parses the option at <paramref name="index"/> and advances past it. Returns false if the argument is not one of
+    /// these options. If the option is invalid, replies with an error, sets <paramref name="hasFailed"/> and returns
+    /// false.
     /// </summary>
     public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool hasFailed)
     {
@@ -72,6 +73,7 @@ internal ref struct ProducerArguments
         if (!_isAutomatic)
             return;
         LegacyId = LegacyIdOf(pairs);
+        // All replicas must compute the same id, so the old format is used until every member supports the new one.
         Id = groupVersion >= GroupVersion.Redis88Details ? IdOf(pairs) : LegacyId;
     }
 

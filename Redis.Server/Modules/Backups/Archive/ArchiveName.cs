@@ -3,14 +3,14 @@ using System.Globalization;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The name of a file in the log archive: <c>archive-GROUP-FIRST-LAST-FROM-TO-TERM.log</c> for a segment, and
-/// <c>.rdb</c> for a base, which is a snapshot that a replay can start from. The names say enough to plan restores and
-/// retention without reading the files.
+/// The name of a file in the log archive, which serves point-in-time restores. A segment (a range of log entries) is
+/// named <c>archive-GROUP-FIRST-LAST-FROM-TO-TERM.log</c>. A base (a snapshot that a replay can start from) ends in
+/// <c>.rdb</c> instead. Restores and retention are planned from the names alone.
 /// </summary>
-/// <param name="Group">The first characters of the group's id.</param>
+/// <param name="Group">The first characters of the Raft group's id.</param>
 /// <param name="First">The index of the first entry; for a base, the same as <paramref name="Last"/>.</param>
 /// <param name="Last">The index of the last entry.</param>
-/// <param name="From">The timestamp of the first entry.</param>
+/// <param name="From">The timestamp of the first entry, in Unix milliseconds.</param>
 /// <param name="To">The timestamp of the last entry.</param>
 /// <param name="Term">
 /// The term of the leader that wrote the file. It keeps the names of different leaders distinct: a deposed leader may
@@ -21,7 +21,7 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
 {
     private const string TimeFormat = "yyyyMMdd'T'HHmmssfff'Z'";
 
-    /// <summary>Null for any other file name.</summary>
+    /// <summary>Parses a file name. Returns null if it is not the name of an archive file.</summary>
     public static ArchiveName? Parse(string name)
     {
         string[] parts = name.Split('-', '.');
@@ -36,7 +36,7 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
         return parsed.ToString() == name ? parsed : null;
     }
 
-    /// <summary>The archive's files among a store's names.</summary>
+    /// <summary>Parses the names of archive files, and skips all other names.</summary>
     public static List<ArchiveName> ParseAll(IEnumerable<string> names) =>
         [.. names.Select(Parse).OfType<ArchiveName>()];
 

@@ -2,7 +2,7 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>The progress of a restore.</summary>
 /// <param name="Received">The bytes received so far.</param>
-/// <param name="ActiveAt">The cluster time of its latest entry.</param>
+/// <param name="ActiveAt">The timestamp of the restore's latest log entry, in Unix milliseconds.</param>
 internal sealed record RestoreProgress(long Received, long ActiveAt)
 {
     public double IdleSeconds(long now) => Math.Max(0, now - ActiveAt) / 1000.0;
@@ -17,10 +17,16 @@ internal sealed record RestoreProgress(long Received, long ActiveAt)
 /// The replicated state of a restore. The backup's RDB file arrives in log entries, and replaces the data only when it
 /// is complete. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
+/// <remarks>
+/// The steps are <see cref="Begin"/>, <see cref="Add"/> for each chunk, <see cref="Complete"/> and <see cref="End"/>. A
+/// restore's id is the log index of the entry that began it.
+/// </remarks>
 internal sealed class RestoreState(CommandContext context)
 {
     private const string NotInProgress = "ERR this restore is not under way: it was given up, or another one has begun";
 
+    // The RDB file that is being received. The restore is in progress only while this is also the file that
+    // context.Replacement, which swaps in a new dataset, is loading.
     private IncomingCopy? _copy;
     private long _id;
     private volatile RestoreProgress _progress = new(0, 0);
@@ -76,7 +82,10 @@ internal sealed class RestoreState(CommandContext context)
         return copy.Refusal is { } refusal ? $"ERR {refusal}" : null;
     }
 
-    /// <summary>Whether the sender should slow down. This is local to the node, and affects only the reply.</summary>
+    /// <summary>
+    /// Whether this node's loader lags, so that the sender should slow down. The value differs between nodes, so it may
+    /// affect only the reply.
+    /// </summary>
     public bool IsFull => Volatile.Read(ref _copy) is { IsFull: true };
 
     /// <summary>
@@ -89,7 +98,7 @@ internal sealed class RestoreState(CommandContext context)
     public string? End(long id)
     {
         if (Find(id) is not { } copy)
-            return id == _completedId && !IsInProgress ? null : NotInProgress; // END is idempotent
+            return id == _completedId && !IsInProgress ? null : NotInProgress; // a repeated END succeeds
 
         string? refusal = context.Replacement.Adopt(copy);
         if (refusal is null)

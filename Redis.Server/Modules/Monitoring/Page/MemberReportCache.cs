@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Monitoring;
 
 /// <summary>
-/// Collects the members' reports on demand, at most once a second however many browsers poll. It keeps the last report
-/// of a member that stops responding.
+/// Collects each member's status report for the monitoring web page. It does so on demand, at most once a second
+/// however many browsers poll. It keeps the last report of a member that stops responding.
 /// </summary>
 internal sealed class MemberReportCache(
     ClientServices services, Func<IReadOnlyList<SlowLogEntry>, NodeReport> ownReport)
@@ -22,6 +22,8 @@ internal sealed class MemberReportCache(
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
+    // By node id: the latest report, the tick count at its arrival, and the seconds by which the member's clock is
+    // ahead of this node's.
     private readonly Dictionary<int, (NodeReport Report, long At, double ClockAhead)> _latest = [];
     private Task<ClusterReport>? _collection;
     private long _collectedAt;
@@ -47,6 +49,7 @@ internal sealed class MemberReportCache(
     private async Task<ClusterReport> CollectAsync()
     {
         GroupView group = services.Host.Group;
+        // A node that knows no members yet reports only itself.
         IReadOnlyList<Raft.Core.Member> members = group.LeaderFirst.Count > 0 ? group.LeaderFirst
             : [new Raft.Core.Member(Self.NodeId, IsVoter: false, $"port {services.Options.AdvertisedPort}")];
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(MemberReportAsync))
@@ -65,6 +68,8 @@ internal sealed class MemberReportCache(
         {
             if (report is not null)
             {
+                // To estimate the clock skew, assume that the member read its clock halfway through the round trip.
+                // ClockOffset is a skew that tests simulate.
                 double halfway =
                     Platform.UnixMilliseconds + services.Options.Raft.Failures.ClockOffset - ((now - started) / 2.0);
                 _latest[member.Id] = (report, now, (report.Time - halfway) / 1000);
@@ -86,6 +91,7 @@ internal sealed class MemberReportCache(
         return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
     }
 
+    /// <summary>Requests another member's report. On failure, Report is null and Trouble says why.</summary>
     private async Task<(NodeReport? Report, string Trouble)> RemoteReportAsync(Raft.Core.Member member)
     {
         if (services.Host.Mesh.LinkTo(member.Id) is not { IsConnected: true } link)

@@ -131,16 +131,20 @@ internal sealed class Backlog
         }
     }
 
+    /// <summary>
+    /// Drops the oldest chunks. It keeps the last <see cref="Size"/> bytes, and whatever a reader has yet to read, up
+    /// to <see cref="MaxReaderLag"/> bytes.
+    /// </summary>
     private void Trim()
     {
-        long needed = _end - Size();
+        long keepFrom = _end - Size();
         foreach (BacklogReader reader in _readers)
         {
-            needed = Math.Min(needed, MaxReaderLag() is > 0 and long most ? Math.Max(reader.Offset, _end - most)
+            keepFrom = Math.Min(keepFrom, MaxReaderLag() is > 0 and long maxLag ? Math.Max(reader.Offset, _end - maxLag)
                 : reader.Offset);
         }
 
-        int dropped = (int)Math.Clamp((needed - First) / ChunkSize, 0, _chunks.Count);
+        int dropped = (int)Math.Clamp((keepFrom - First) / ChunkSize, 0, _chunks.Count);
         _chunks.RemoveRange(0, dropped);
         First += (long)dropped * ChunkSize;
     }

@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Maps the most recent log indexes to replication offsets.</summary>
+/// <summary>
+/// Maps the most recent Raft log indexes to offsets in the Redis replication stream. It is a ring buffer, sorted by log
+/// index.
+/// </summary>
 internal sealed class OffsetIndex
 {
     private const int Capacity = 4096;
@@ -13,7 +16,10 @@ internal sealed class OffsetIndex
     /// <summary>Records the offset after an entry.</summary>
     public void Add(long index, long offset) => _offsets[_count++ % Capacity] = (index, offset);
 
-    /// <summary>The offset after an entry; for an entry that is too old, the oldest known offset.</summary>
+    /// <summary>
+    /// Returns the offset after an entry. For an entry that is too old, returns the oldest known offset, and 0 if
+    /// nothing is recorded.
+    /// </summary>
     public long At(long index)
     {
         long from = Math.Max(0, _count - Capacity);

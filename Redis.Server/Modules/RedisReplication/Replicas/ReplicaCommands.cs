@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>REPLCONF, PSYNC and SYNC, with which a Redis or redis-cli --rdb becomes a replica of any node.</summary>
+/// <summary>
+/// REPLCONF, PSYNC and SYNC. With these commands an external Redis server, or redis-cli --rdb, replicates from any node
+/// of the cluster.
+/// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
 internal static class ReplicaCommands
 {
@@ -48,6 +51,7 @@ internal static class ReplicaCommands
                     return;
                 }
 
+                // An empty filter asks for an RDB file without content.
                 replica.Content = value.Length > 0 ? CopyContent.Functions : CopyContent.Nothing;
             }
             else if (args.Is(i, "ack"u8) || args.Is(i, "getack"u8))
@@ -56,6 +60,8 @@ internal static class ReplicaCommands
             }
             else if (args.Is(i, LoopDetection.Option))
             {
+                // This server's own option: a cluster sends its identity, so that it cannot end up replicating from
+                // itself.
                 if (LoopDetection.LeadsBack(value, client.Services.Host.Self.ClusterId,
                     client.Services.Context.SourceState.Source))
                 {
@@ -79,12 +85,17 @@ internal static class ReplicaCommands
 
     private static void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        // PSYNC names the next byte that the replica needs, which is one more than the offset that it has reached.
         if (Numbers.TryParseInteger(args[2], out long next))
             Begin(client, ByteText.Decode(args[1]), next - 1, reply);
         else
             reply.Error(Errors.NotInteger);
     }
 
+    /// <summary>
+    /// Turns the connection into a replica's link. <paramref name="id"/> is the replication id from PSYNC, or null for
+    /// SYNC.
+    /// </summary>
     private static void Begin(ClientConnection client, string? id, long offset, RespWriter reply)
     {
         if (client.Services.Host.Admission.State == NodeState.Up)

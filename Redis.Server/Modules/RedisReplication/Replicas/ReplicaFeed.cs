@@ -6,14 +6,17 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The replication stream for external replicas. It is a deterministic function of the log, so every node has the same
-/// replication id and offsets, and a replica can resume at any node.
-///
-/// The stream (the feed) is produced only during a lease, which nodes that have replicas renew through log entries.
-/// Once the lease has expired, the feed costs nothing. Apply thread only, except for the backlog.
+/// The replication stream (the feed) for external Redis replicas. It is a deterministic function of the log, so every
+/// node has the same replication id and offsets, and a replica can resume at any node. Apply thread only, except for
+/// the backlog.
 /// </summary>
+/// <remarks>
+/// The feed is produced only while a lease lasts. Nodes that have replicas renew the lease through log entries. Without
+/// replicas the lease expires, and the feed costs nothing.
+/// </remarks>
 internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 {
+    // The auxiliary RDB field in which snapshots store the feed's state, as "id offset leaseEnd".
     private const string Field = "raft-replica-feed";
 
     // A full sync may send extra commands after the RDB file (FullSyncSupplement). They use the offsets just below the
@@ -21,6 +24,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     private const long FirstOffset = 1_000_000_000_000;
 
     private readonly OffsetIndex _offsets = new();
+    // Reports what each log entry has changed, as commands that a replica can replay.
     private readonly EffectStream _effects = context.EffectStream;
     private bool _isRunning;
     private long _leaseEnd;
@@ -32,7 +36,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     public long OffsetAt(long index) => _offsets.At(index);
 
     /// <summary>
-    /// Starts the feed or renews its lease (<see cref="FeedPayload"/>), and asks replicas to acknowledge.
+    /// Applies a lease entry (<see cref="FeedPayload"/>): starts the feed or renews its lease, and asks the replicas to
+    /// acknowledge their offsets.
     /// </summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
@@ -44,7 +49,10 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         _effects.Recorder!.RequestAcknowledgement();
     }
 
-    /// <summary>Forces a full resync once the group version lets replicas receive hash field expiries.</summary>
+    /// <summary>
+    /// Called when a rolling upgrade raises the cluster's feature level. A feed from before hash field expiries were
+    /// replicated has offsets below <see cref="FirstOffset"/>. Its replicas need a full resync to get those expiries.
+    /// </summary>
     public void OnVersionRaised()
     {
         if (Backlog.End < FirstOffset && context.Version >= GroupVersion.ReplicatedFieldExpiries)
@@ -84,7 +92,9 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             End();
     }
 
-    /// <summary>The feed's state in a snapshot; null if the feed was not running.</summary>
+    /// <summary>
+    /// Reads the feed's state from a snapshot; null if the feed was not running. Until is the end of the lease.
+    /// </summary>
     public static (string ReplicationId, long Offset, long Until)? Find(RdbExtras extras)
     {
         if (extras.Find(Field) is not { } bytes)

@@ -3,8 +3,9 @@ using Raft.Core;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Proposes, in order, the log entries (steps) that replicate one upstream Redis: the chunks of its RDB file, its
-/// commands, and changes of the link's state. There is backpressure on the bytes that are not yet applied.
+/// Used while the cluster is a replica of an upstream Redis (the source). The leader proposes what it receives as log
+/// entries (steps), in order: the chunks of the RDB file, the commands, and changes of the link's state. The caller has
+/// to wait while too many proposed bytes are not yet applied.
 /// </summary>
 internal sealed class SourceProposer(IConsensus consensus, long sourceId)
 {
@@ -14,6 +15,7 @@ internal sealed class SourceProposer(IConsensus consensus, long sourceId)
     private readonly Lock _lock = new();
     private long _pendingBytes;
     private bool _hasFailed;
+    // Set while the caller waits. It completes when _pendingBytes has fallen to _threshold.
     private TaskCompletionSource? _capacity;
     private long _threshold;
 
