@@ -6,7 +6,9 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
+    // The node id of the successor; 0 if no transfer is in progress.
     private int _target;
+
     private TimeSpan _deadline;
     private TimeSpan? _timeoutNowSent;
 
@@ -15,7 +17,10 @@ internal sealed class LeadershipTransfer(RaftState state)
     /// <summary>
     /// Starts a transfer to a voter, or to the most up-to-date one if <paramref name="target"/> is 0.
     /// </summary>
-    /// <returns>False if there is no such voter or it is unresponsive.</returns>
+    /// <returns>
+    /// False if there is no such voter, or if it cannot lead: it is unresponsive, has lost its disk (IsWiped), or
+    /// stores no data (IsWitness).
+    /// </returns>
     public bool Begin(int target)
     {
         if (target == 0 && IsInProgress)
@@ -75,7 +80,10 @@ internal sealed class LeadershipTransfer(RaftState state)
         return best;
     }
 
-    /// <summary>Compares successors. A disconnected or outgoing voter is chosen only as a last resort.</summary>
+    /// <summary>
+    /// Whether <paramref name="peer"/> is a better successor than <paramref name="best"/>. A voter that is disconnected
+    /// or is being removed is chosen only as a last resort.
+    /// </summary>
     private static bool IsBetter(Peer peer, Peer best) =>
         IsLastResort(peer) == IsLastResort(best) ? peer.Match > best.Match : IsLastResort(best);
 
@@ -84,7 +92,9 @@ internal sealed class LeadershipTransfer(RaftState state)
     private bool IsResponsive(Peer peer) =>
         !peer.IsDisconnected && peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
 
-    /// <summary>Sends TimeoutNow and revokes the lease, because the target may now win at any time.</summary>
+    /// <summary>
+    /// Sends TimeoutNow and revokes this leader's read lease, because the target may now win at any time.
+    /// </summary>
     public void SendTimeoutNow(Peer peer)
     {
         state.Leadership!.LeaseRevoked = true;

@@ -67,6 +67,7 @@ public sealed class PendingProposals<T>
             fate = ProposalFate.Overwritten;
         }
 
+        // If neither branch was taken, a snapshot has skipped the proposal's index, and its fate stays unknown.
         item = _pending.Take().Item;
         return true;
     }

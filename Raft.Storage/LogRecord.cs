@@ -15,16 +15,19 @@ internal enum RecordKind : byte
     /// <summary>A membership entry.</summary>
     Configuration = EntryType.Configuration,
 
-    /// <summary>The first record of a segment. Its id is the log's last entry and its payload the log's base.</summary>
+    /// <summary>
+    /// The first record of a segment. Its id is that of the log's last entry. Its payload is the log's base: the id of
+    /// the last entry that compaction has discarded.
+    /// </summary>
     Start = 16,
 
-    /// <summary>The entries after this id are removed.</summary>
+    /// <summary>The entries after the record's id are removed.</summary>
     Truncate = 17,
 
-    /// <summary>The entries up to this id are discarded, because a snapshot covers them.</summary>
+    /// <summary>The entries up to the record's id are discarded, because a snapshot covers them.</summary>
     Compact = 18,
 
-    /// <summary>All entries are discarded, and the log continues after this id.</summary>
+    /// <summary>All entries are discarded, and the log continues after the record's id.</summary>
     Reset = 19,
 
     /// <summary>
@@ -35,9 +38,9 @@ internal enum RecordKind : byte
 }
 
 /// <summary>
-/// The header of a record, which the payload follows. Its fields are little-endian: a CRC-32C (seeded with the
-/// segment's salt, over the rest of the header and the payload), the payload length, the record's own position, the
-/// position up to which the log was durable when it was written, term, index, time and kind.
+/// The header of a record, which the payload follows. Its fields are little-endian: a CRC-32C (of the rest of the
+/// header and the payload, seeded with a salt that each segment has), the payload length, the record's own position,
+/// the position up to which the log was durable when the record was written, term, index, time and kind.
 /// </summary>
 /// <remarks>
 /// <see cref="Durable"/> lets recovery distinguish corruption from a torn tail. A power failure may persist a later

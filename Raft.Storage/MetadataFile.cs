@@ -4,24 +4,32 @@ using System.Text;
 namespace Raft.Storage;
 
 /// <summary>
-/// The file that holds <see cref="Metadata"/>: two copies, each checksummed and in a page of its own, written and
-/// synced one after the other.
+/// The file that holds a node's term, vote and ids (<see cref="Metadata"/>). It has two copies, each checksummed and in
+/// a page of its own, written and synced one after the other.
 /// </summary>
 /// <remarks>
-/// A crash can tear only one copy, and corruption of one copy is tolerated, because the other is at least as new as the
-/// last <see cref="Save"/> that returned. Overwriting in place avoids file system journal commits during an election.
+/// A crash can tear only the copy being written. If one copy is torn or corrupt, the other is still at least as new as
+/// the last <see cref="Save"/> that returned. Overwriting in place avoids file system journal commits during an
+/// election.
 /// </remarks>
 public sealed class MetadataFile : IDisposable
 {
     /// <summary>The file's name in the data directory.</summary>
     public const string FileName = "raft.meta";
 
+    // The file offset of the second copy.
     private const int CopyOffset = 4096;
+
+    // The size of one copy. Fields by offset: 0 magic, 8 format version, 10 flags, 11 required protocol, 12 generation,
+    // 20 term, 28 vote, 32 node id, 36 store id, 44 cluster id, 76 CRC-32C.
     private const int Size = 80;
+
     private const int CrcOffset = Size - 4;
     private const ulong Magic = 0x0000_4154_454D_4652; // "RFMETA"
     private const ushort Version = 1;
     private const ushort VersionWithProtocol = 2; // adds RequiredProtocol; older releases must refuse the file
+
+    // Set while the node is bootstrapping a new cluster.
     private const byte FoundingFlag = 1;
 
     private readonly DataDirectory _directory;
@@ -29,7 +37,10 @@ public sealed class MetadataFile : IDisposable
     private readonly byte[] _buffer = new byte[Size];
     private readonly bool _areBothCopiesValid;
     private IDiskFile _file;
+
+    // Counts the saves. Of two valid copies, the one with the higher generation is the newer.
     private ulong _generation;
+
     private bool _isClosed;
     private StorageException? _failure;
 
@@ -43,7 +54,10 @@ public sealed class MetadataFile : IDisposable
     /// <summary>The metadata that was last loaded or saved.</summary>
     public Metadata Current { get; private set; }
 
-    /// <summary>Set by <see cref="Scrub"/>, and cleared by <see cref="Rewrite"/>. Readable from any thread.</summary>
+    /// <summary>
+    /// The damage that <see cref="Scrub"/> has found, or null. <see cref="Rewrite"/> clears it. Readable from any
+    /// thread.
+    /// </summary>
     internal FileDamage? Damage { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Opens the file, or creates it for a node that belongs to no cluster.</summary>
@@ -95,8 +109,8 @@ public sealed class MetadataFile : IDisposable
     }
 
     /// <summary>
-    /// Checks that both copies on the disk are current. If they are, the check takes no lock, and so does not delay a
-    /// <see cref="Save"/>.
+    /// Reads both copies back from the disk, and sets <see cref="Damage"/> if either differs from what was saved. An
+    /// intact file is checked without the lock, so that a <see cref="Save"/> is not delayed.
     /// </summary>
     internal void Scrub()
     {
@@ -109,7 +123,8 @@ public sealed class MetadataFile : IDisposable
     }
 
     /// <summary>
-    /// Replaces the file atomically. Overwriting it could tear the only intact copy, and would reuse bad sectors.
+    /// Repairs a damaged file by replacing it atomically. Overwriting it in place could tear the only intact copy, and
+    /// would reuse bad sectors.
     /// </summary>
     internal void Rewrite()
     {
@@ -192,6 +207,9 @@ public sealed class MetadataFile : IDisposable
         return file.Path;
     }
 
+    /// <summary>
+    /// Returns a random non-zero id for a new data directory. It reveals a node that returns with a wiped disk.
+    /// </summary>
     private static long NewStoreId()
     {
         long id;

@@ -5,9 +5,9 @@ using System.Runtime.InteropServices;
 namespace Raft.Storage;
 
 /// <summary>
-/// A pooled, reference-counted block of memory that holds many payloads. The producer holds one reference while it
-/// fills the block, the log one for each cached entry, and a transport one for each queued message. Releasing the last
-/// reference returns the block to the pool.
+/// A pooled, reference-counted block of memory that holds the payloads of many log entries. The producer holds one
+/// reference while it fills the block, the log one for each cached entry, and a transport one for each queued message.
+/// Releasing the last reference returns the block to the pool.
 /// </summary>
 /// <remarks>
 /// One thread fills a block; any thread may retain and release it.
@@ -17,8 +17,8 @@ public sealed class PayloadBlock : MemoryManager<byte>
     /// <summary>Bytes of a block, unless a single payload needs more.</summary>
     public const int StandardCapacity = 64 * 1024;
 
-    // 2 MiB in all, enough for the entries appended between two batches. In the steady state the log releases blocks as
-    // fast as it takes them.
+    // The pool holds at most 2 MiB, enough for the entries appended between two batches. More is not needed, because in
+    // the steady state the log releases blocks as fast as it takes them.
     private const int MaxPooled = 32;
 
     private static readonly ConcurrentQueue<PayloadBlock> Pool = new();
@@ -61,7 +61,7 @@ public sealed class PayloadBlock : MemoryManager<byte>
             block.Release();
     }
 
-    /// <summary>Adds a reference. The caller must hold one, or know that another holder does.</summary>
+    /// <summary>Adds a reference. The block must still be referenced, by the caller or by someone else.</summary>
     public void Retain() => Interlocked.Increment(ref _references);
 
     /// <summary>Releases a reference.</summary>

@@ -7,8 +7,9 @@ namespace Raft.Storage.LowLevel;
 /// subscriber or a blocked client at a follower would otherwise wait for the next heartbeat.
 /// </summary>
 /// <remarks>
-/// Used under the consensus lock. A busy cluster needs no extra message, so the timer backs off under load: firing
-/// every 2 ms would take a tenth of the leader's processor time.
+/// Each commit starts a timer. If the log is idle when the timer fires, the commit index is sent. Otherwise the next
+/// AppendEntries carries it, and the timer's delay doubles, because firing every 2 ms under load would take a tenth of
+/// the leader's processor time. Used under the lock that guards the Raft server.
 /// </remarks>
 /// <param name="time">Monotonic clock.</param>
 /// <param name="onDue">Called outside the lock when <see cref="Flush"/> is due.</param>
@@ -19,6 +20,7 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
     /// </summary>
     public static readonly TimeSpan MinDelay = TimeSpan.FromMilliseconds(2), MaxDelay = TimeSpan.FromMilliseconds(32);
 
+    // The log counts as idle once this much time has passed since the last commit.
     private static readonly TimeSpan MinQuietTime = TimeSpan.FromMilliseconds(1);
 
     private readonly OneShotTimer _timer = new(time, onDue);
@@ -26,7 +28,10 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
     private long _committed;
     private long _committedAt;
 
-    /// <summary>Called after each input: starts the timer if the commit index has advanced.</summary>
+    /// <summary>
+    /// Called after each input to Raft (a message, a proposal or a tick): starts the timer if the commit index has
+    /// advanced.
+    /// </summary>
     public void OnStep(RaftServer server, long committed)
     {
         if (committed != _committed && server is { Role: RaftRole.Leader, Configuration.Members.Count: > 1 })
@@ -36,11 +41,11 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
         }
     }
 
-    /// <summary>Sends the commit index, unless more commits are coming.</summary>
+    /// <summary>Handles the timer: sends the commit index if the log is idle, and otherwise backs off.</summary>
     public void Flush(RaftServer server)
     {
         _timer.OnFired();
-        bool isMoreToCommit = server.Cursors.Last > _committed; // that commit starts the timer again
+        bool isMoreToCommit = server.Cursors.Last > _committed; // if so, the next commit restarts the timer
         if (isMoreToCommit || time.GetElapsedTime(_committedAt) < MinQuietTime)
         {
             _delay = _delay < MaxDelay ? 2 * _delay : MaxDelay;

@@ -5,20 +5,21 @@ namespace Raft.Storage.LowLevel;
 /// <summary>A proposal whose outcome is not known yet.</summary>
 /// <param name="Sequence">Its sequence number; 0 before it is sent.</param>
 /// <param name="Entry">The entry that this member appended for it as the leader, if any.</param>
-/// <param name="Payload">The payload, with its header.</param>
+/// <param name="Payload">The payload, including the header that carries the sequence number.</param>
 /// <param name="Waiter">The host's handle for the request that awaits the outcome.</param>
 internal readonly record struct OutstandingProposal<T>(
     long Sequence, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
 
 /// <summary>
-/// The queue of a member's forwarded proposals, which decides when one may be sent again. Used under the consensus
-/// lock.
+/// The proposals that this member forwards to the leader, from their submission until their outcome is known. The queue
+/// decides when a proposal may be sent again. Used under the lock that guards the Raft server.
 /// </summary>
 /// <remarks>
-/// Resending to the same leader is always safe, because it accepts each sequence number once. A new leader does not
-/// know what the old one accepted, and may still commit those entries. But terms never decrease along a log: once an
-/// entry of a later term is applied, a proposal that has not been applied never will be. Only then is it sent to the
-/// new leader. So each proposal takes effect at most once, and in order.
+/// Resending to the same leader is always safe, because it accepts each sequence number once. Resending to a new leader
+/// is not: it may have inherited the proposal's entry, and would then commit the proposal twice. So the queue waits
+/// until an entry of a later term is applied. Terms never decrease along a log, so an old entry that has not been
+/// applied by then never will be, and its proposal can be sent again. Each proposal thus takes effect at most once, and
+/// in order.
 /// </remarks>
 internal sealed class OutstandingProposals<T>
 {
@@ -28,7 +29,10 @@ internal sealed class OutstandingProposals<T>
     private Queue<OutstandingProposal<T>> _sent = new();
     private Queue<OutstandingProposal<T>> _waiting = new();
     private long _lastSequence;
+
+    // The term of the leader that may have received the queued proposals; 0 if none has.
     private long _sentInTerm;
+
     private long _appliedTerm;
 
     /// <summary>The number of proposals.</summary>
@@ -38,14 +42,15 @@ internal sealed class OutstandingProposals<T>
     public long Bytes { get; private set; }
 
     /// <summary>
-    /// Whether any proposals are outstanding. New proposals must then queue after them, even on a leader.
+    /// Whether any proposals are outstanding. To keep the order, new proposals must then queue after them, even on a
+    /// leader.
     /// </summary>
     public bool HasProposals => Count > 0;
 
     /// <summary>Whether any proposal is in flight.</summary>
     public bool AnySent => _sent.Count > 0;
 
-    /// <summary>The sequence number of the oldest proposal in flight.</summary>
+    /// <summary>The sequence number of the oldest proposal in flight; 0 if there is none.</summary>
     public long OldestSequence => _sent.TryPeek(out OutstandingProposal<T> oldest) ? oldest.Sequence : 0;
 
     /// <summary>Bytes of the oldest proposal; 0 if there is none.</summary>
@@ -69,7 +74,8 @@ internal sealed class OutstandingProposals<T>
     }
 
     /// <summary>
-    /// Adds an entry that this member appended before it was deposed. It counts as sent to the leader of that term.
+    /// Adds a proposal that this member appended to its own log as the leader, before it was deposed. The proposal
+    /// counts as sent in the entry's term.
     /// </summary>
     /// <param name="entry">The id of the entry.</param>
     /// <param name="payload">A copy of its payload, for proposing it again.</param>
@@ -87,6 +93,7 @@ internal sealed class OutstandingProposals<T>
     /// </summary>
     public bool TryPeek(long term, out OutstandingProposal<T> next)
     {
+        // The leader has changed and an entry of a later term is applied, so it is now safe to resend.
         if (_sentInTerm != 0 && _sentInTerm != term && _appliedTerm > _sentInTerm)
         {
             Rewind();
@@ -103,7 +110,7 @@ internal sealed class OutstandingProposals<T>
         return (_sentInTerm == 0 || _sentInTerm == term) && _waiting.TryPeek(out next);
     }
 
-    /// <summary>Marks the proposal from <see cref="TryPeek"/> as sent to the leader of a term.</summary>
+    /// <summary>Marks the proposal that <see cref="TryPeek"/> returned as sent to the leader of a term.</summary>
     /// <returns>The sequence number that its header must carry.</returns>
     public long MarkSent(long term)
     {
@@ -114,7 +121,7 @@ internal sealed class OutstandingProposals<T>
         return number;
     }
 
-    /// <summary>Removes the proposal from <see cref="TryPeek"/>.</summary>
+    /// <summary>Removes the proposal that <see cref="TryPeek"/> returned.</summary>
     public void Drop() => Forget(_waiting.Dequeue());
 
     /// <summary>Marks all proposals as unsent, so that they are sent again from the oldest on.</summary>
@@ -188,15 +195,17 @@ internal sealed class OutstandingProposals<T>
     /// false.
     /// </summary>
     /// <param name="last">The snapshot's last entry.</param>
-    /// <param name="applied">The highest sequence number of this session that the snapshot holds.</param>
+    /// <param name="applied">
+    /// The highest sequence number of this process's proposals that the snapshot includes.
+    /// </param>
     /// <param name="waiter">The proposal's waiter.</param>
     public bool TryTakeCoveredBySnapshot(EntryId last, long applied, out T waiter)
     {
         _appliedTerm = last.Term;
-        bool mayBeHeld = MayOldestCommit
+        bool mayBeCovered = MayOldestCommit
             && (Oldest.Sequence > 0 ? Oldest.Sequence <= applied : Oldest.Entry.Index <= last.Index);
-        waiter = mayBeHeld ? TakeOldest() : default!;
-        return mayBeHeld;
+        waiter = mayBeCovered ? TakeOldest() : default!;
+        return mayBeCovered;
     }
 
     /// <summary>Removes the oldest proposal, whatever its outcome.</summary>

@@ -18,8 +18,10 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
     /// <see cref="RaftUnavailableException"/> or <see cref="RaftOutcomeUnknownException"/>. Any other exception fails
     /// the service, which by default stops the host.
     /// </summary>
-    /// <param name="term">Greater than the term of every earlier leader. A partitioned leader notices late that it was
-    /// replaced, so pass this to other systems as a fencing token.</param>
+    /// <param name="term">
+    /// The Raft term, which is greater than that of every earlier leader. A partitioned leader notices late that it was
+    /// replaced, so pass the term to other systems as a fencing token.
+    /// </param>
     /// <param name="cancellationToken">Cancelled when the leadership ends or the host stops.</param>
     protected abstract Task LeadAsync(long term, CancellationToken cancellationToken);
 
@@ -36,7 +38,8 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
                 await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
                 ended.Token.ThrowIfCancellationRequested();
                 await LeadAsync(leadership.Term, ended.Token).ConfigureAwait(false);
-                await Task.Delay(Timeout.Infinite, ended.Token).ConfigureAwait(false); // once per leadership
+                // The work is done. Wait for this leadership to end, so that the work is not repeated.
+                await Task.Delay(Timeout.Infinite, ended.Token).ConfigureAwait(false);
             }
             catch (Exception exception) when (exception is OperationCanceledException or ObjectDisposedException
                 && (leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested))

@@ -4,9 +4,10 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The kinds of frame between nodes. The values are part of the wire format: 1 to 9 are Raft's messages, 10 to 12
-/// belong to the server's proxy, 13 to 16 to forwarding and progress, 20 to 24 to <see cref="StateDigests"/>, and those
-/// from 32 to <see cref="RaftNode{TResult}"/>.
+/// The kinds of frame between nodes. The values are part of the wire format: 1 to 9 are Raft's messages, 10 to 12 are
+/// reserved for the Redis server's request proxy, 13 to 16 forward proposals and query log progress, and 20 to 24
+/// compare the members' state digests (<see cref="StateDigests"/>). Values of 32 and above belong to the protocol of
+/// <see cref="RaftNode{TResult}"/>.
 /// </summary>
 internal enum PeerFrame : byte
 {
@@ -29,20 +30,49 @@ internal enum PeerFrame : byte
     HeldReply = 16,
     DigestRequest = 20,
     DigestReply = 21,
+
+    /// <summary>The leader announces the digest that a majority has.</summary>
     DigestVerdict = 22,
+
+    /// <summary>Asks the leader to start a comparison of digests.</summary>
     DigestWanted = 23,
+
+    /// <summary>A member whose state differs from the majority's asks the leader for a snapshot.</summary>
     ReloadWanted = 24,
+
+    /// <summary>The handshake of a member's main connection.</summary>
     Greeting = 32,
+
     GreetingReply = 33,
+
+    /// <summary>A request to join the cluster, or to remove a member.</summary>
     Question = 34,
+
+    /// <summary>The reply to any membership request.</summary>
     Answer = 35,
+
+    /// <summary>A proposal without a proposal id, forwarded by a follower of an earlier release.</summary>
     Proposal = 36,
+
+    /// <summary>The leader's reply to <see cref="Proposal"/>.</summary>
     ProposalTaken = 37,
+
+    /// <summary>The handshake of the extra connection that carries large frames.</summary>
     GreetingForLong = 38,
+
+    /// <summary>The sender's address, which follows the handshake.</summary>
     Address = 39,
+
+    /// <summary>A request to join that includes the cluster's name.</summary>
     NamedJoin = 40,
+
+    /// <summary>The sender's protocol version.</summary>
     ProtocolSpoken = 41,
+
+    /// <summary>The oldest protocol version that the cluster accepts.</summary>
     ProtocolRequired = 42,
+
+    /// <summary>A membership request that includes a role (voter, learner or witness).</summary>
     ChangeRequest = 43,
 }
 
@@ -59,9 +89,16 @@ internal static class PeerCodec
     /// <summary>A larger length can only be corruption.</summary>
     public const int MaxFrameSize = (1 << 30) + (1 << 20);
 
+    // Term, timestamp, type and payload length.
     private const int EntryHeaderSize = 8 + 8 + 1 + 4;
+
+    // The snapshot's last entry (term and index), size and checksum.
     private const int SnapshotIdSize = 16 + 8 + 8;
+
+    // Term, leader, previous entry, commit index, heartbeat round and entry count.
     private const int AppendHeaderSize = 8 + 4 + 16 + 8 + 8 + 4;
+
+    // The last entry that the follower has acknowledged, and the id of the node that may save a snapshot.
     private const int AppendTailSize = 16 + 8;
 
     public static void Write(IFrameQueue queue, in VoteRequest message) =>
@@ -77,14 +114,14 @@ internal static class PeerCodec
 
     /// <summary>Writes an append, followed by the id of the node that may save a snapshot now.</summary>
     public static void Write(IFrameQueue queue, in AppendRequest message, long snapshotPermit) =>
-        queue.Append(LengthOf(message), (Message: message, SaveTurn: snapshotPermit), static (span, in m) =>
+        queue.Append(LengthOf(message), (Message: message, Permit: snapshotPermit), static (span, in m) =>
     {
         ReadOnlySpan<byte> last = LastPayload(m.Message);
         int tail = TailSize(m.Message);
         int head = span.Length - last.Length - tail;
         WriteHead(span[..head], m.Message, span.Length);
         last.CopyTo(span[head..]);
-        WriteTail(span[^tail..], m.Message, m.SaveTurn);
+        WriteTail(span[^tail..], m.Message, m.Permit);
     });
 
     /// <summary>The length of the message's frame.</summary>
@@ -112,12 +149,12 @@ internal static class PeerCodec
 
     /// <summary>Writes an append reply, followed by the sender's wall clock and status flags.</summary>
     public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerStatusFlags flags) =>
-        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8, (Message: message, Time: time, Signs: (long)flags),
+        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8, (Message: message, Time: time, Status: (long)flags),
             static (span, in m) =>
             Begin(span, PeerFrame.AppendReply).Put(m.Message.Term)
                 .Put(Flags(m.Message.Success, m.Message.Success && m.Message.IsQuiet))
                 .Put(m.Message.Match).Put(m.Message.Hint)
-                .Put(m.Message.Round).Put(m.Message.StoreId).Put(m.Time).Put(m.Signs).End());
+                .Put(m.Message.Round).Put(m.Message.StoreId).Put(m.Time).Put(m.Status).End());
 
     public static void Write(IFrameQueue queue, in SnapshotRequest message)
     {
@@ -203,6 +240,7 @@ internal static class PeerCodec
         }
 
         EntryId acknowledged = new(reader.OptionalLong(), reader.OptionalLong());
+        // The next field is the snapshot permit, which is not read here. The optional QuietFor follows it.
         return new AppendRequest(term, leader, previous, committed, round,
             entries.AsMemory(0, count))
         { Acknowledged = acknowledged, QuietFor = new TimeSpan(reader.PeekLongAt(sizeof(long))) };
@@ -252,7 +290,10 @@ internal static class PeerCodec
         writer.End();
     }
 
-    /// <summary>The size of the fields after the entries. QuietFor is included only if it is not zero.</summary>
+    /// <summary>
+    /// The size of the fields after the entries. QuietFor, the longer heartbeat interval of an idle leader, is included
+    /// only if it is not zero.
+    /// </summary>
     private static int TailSize(in AppendRequest m) =>
         AppendTailSize + (m.QuietFor > TimeSpan.Zero ? sizeof(long) : 0);
 
@@ -266,5 +307,6 @@ internal static class PeerCodec
     private static ReadOnlySpan<byte> LastPayload(in AppendRequest message) =>
         message.Entries.IsEmpty ? default : message.Entries.Span[^1].Payload.Span;
 
+    /// <summary>Packs two flags into bits 0 and 1.</summary>
     private static byte Flags(bool first, bool second) => (byte)((first ? 1 : 0) | (second ? 2 : 0));
 }

@@ -5,8 +5,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Keeps one <see cref="PeerLink"/> to each other member, and to each non-member with an inbound connection. Methods
-/// that change the mesh or query its inbound connections need the consensus lock; the links can be read by any thread.
+/// Keeps one outbound connection (<see cref="PeerLink"/>) to each other member, and to each non-member that has
+/// connected to this node. Methods that change the mesh or query its inbound connections need the lock that guards the
+/// Raft server. Any thread may read the links.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger) : IPeerLinks, IDisposable
@@ -56,7 +57,9 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
     /// </summary>
     /// <param name="nodeId">The peer.</param>
     /// <param name="address">The address that it announced in the handshake, if any.</param>
-    /// <param name="replies">The connection's send queue, if the protocol is two-way.</param>
+    /// <param name="replies">
+    /// The send queue of the inbound connection, if this node may also send on it; otherwise null.
+    /// </param>
     public void AddInbound(int nodeId, string? address, SendQueue? replies = null)
     {
         InboundPeer peer = _inbound.GetValueOrDefault(nodeId, new InboundPeer(null, []));
@@ -121,10 +124,14 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
         }
     }
 
-    /// <summary>The addresses to try for a node that is at none of its likely ones. Thread-safe.</summary>
+    /// <summary>
+    /// Further addresses to try when a link cannot reach its node at the expected ones, in case members have swapped
+    /// addresses: all known addresses that no connected link uses. Thread-safe.
+    /// </summary>
     internal IReadOnlyList<string> FallbackAddresses(PeerLink lost) => _addresses.FallbackAddresses(
         host.SeedAddresses, _links.Where(link => link != lost && link.IsConnected).Select(link => link.Address));
 
+    /// <summary>Creates, updates and closes links to match the current members and inbound connections.</summary>
     private void Rebuild()
     {
         PeerAddressBook book = _addresses;

@@ -8,16 +8,23 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 internal abstract class PeerMessages
 {
-    /// <summary>The wall clock in Unix milliseconds, sent with replies for <see cref="PeerClocks"/>.</summary>
+    /// <summary>
+    /// The wall clock in Unix milliseconds, sent with replies so that the receiver can detect clock skew
+    /// (<see cref="PeerClocks"/>).
+    /// </summary>
     protected abstract long WallClock { get; }
 
-    /// <summary>The timestamp that this node would give an entry now, or 0 to send none.</summary>
+    /// <summary>
+    /// The timestamp that this node would give a log entry now. It is sent with read-index replies, unless it is 0.
+    /// </summary>
     protected virtual long EntryTime => 0;
 
     /// <summary>The status flags that this node reports to its leader.</summary>
     protected virtual PeerStatusFlags StatusFlags => PeerStatusFlags.None;
 
-    /// <summary>The node that may save a snapshot now, or 0 if all may.</summary>
+    /// <summary>
+    /// The id of the one node that may save a snapshot now, or 0 if all may. The leader sends it with AppendEntries.
+    /// </summary>
     protected virtual long SnapshotPermit => 0;
 
     /// <summary>Decodes a frame and passes it to Raft. The frame's bytes are valid only during the call.</summary>
@@ -81,8 +88,8 @@ internal abstract class PeerMessages
     {
         if (QueueTo(to, PeerFrame.AppendReply) is { } queue)
         {
-            // Status flags travel only in replies. While any flag is set, decline the idle heartbeat interval, so that
-            // the leader keeps sending heartbeats to reply to.
+            // IsQuiet accepts the longer heartbeat interval of an idle leader. But status flags travel only in replies
+            // to the leader. So clear IsQuiet while any flag is set, to keep the heartbeats frequent.
             PeerStatusFlags flags = StatusFlags;
             PeerCodec.Write(queue, message with { IsQuiet = message.IsQuiet && flags == 0 }, WallClock, flags);
         }

@@ -4,7 +4,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A precondition that travels to the leader beside a forwarded proposal, and does not enter the log.
+/// A precondition that the leader checks before it appends a proposal. A follower sends it along with the forwarded
+/// proposal; it is not stored in the log.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IProposalCondition
@@ -18,8 +19,9 @@ public interface IProposalCondition
 }
 
 /// <summary>
-/// Decides whether a forwarded or queued proposal may enter the log, right before it does. Called under the consensus
-/// lock.
+/// Lets the program refuse a proposal just before the leader appends it to the log. This applies to proposals that
+/// followers have forwarded, and to the leader's own proposals that had to wait in its queue. Called under the lock
+/// that guards the Raft server.
 /// </summary>
 /// <typeparam name="TWaiter">Identifies a request.</typeparam>
 [Experimental(LowLevelApi.Id)]
@@ -28,8 +30,8 @@ public interface IProposalAdmission<TWaiter>
     /// <summary>On the leader: checks a proposal of any member.</summary>
     /// <param name="server">The leader's server.</param>
     /// <param name="log">Its log.</param>
-    /// <param name="condition">What another member has sent with the proposal, if anything.</param>
-    /// <param name="payload">The payload, without its <see cref="ProposalHeader"/>.</param>
+    /// <param name="condition">The precondition that a follower sent with the proposal, or null.</param>
+    /// <param name="payload">The payload, without the header that carries the proposal id.</param>
     /// <returns><see cref="ProposalRefusal.None"/> if it may enter the log.</returns>
     ProposalRefusal Admit(RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload);
 
@@ -42,10 +44,10 @@ public interface IProposalAdmission<TWaiter>
     /// <summary>On a follower, before a proposal is sent: provides its condition.</summary>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="wasSent">
-    /// Whether the proposal was sent before, so that a leader may have appended it. If so, only the leader can abort
-    /// the proposal, and this method must return true.
+    /// Whether the proposal was sent before. A leader may then have appended it already, so the follower can no longer
+    /// abort it, and this method must return true.
     /// </param>
-    /// <param name="condition">Null if it has none.</param>
+    /// <param name="condition">The proposal's condition, or null if it has none.</param>
     /// <returns>False to abort the proposal.</returns>
     bool TryGetCondition(in TWaiter waiter, bool wasSent, out IProposalCondition? condition)
     {
@@ -53,7 +55,9 @@ public interface IProposalAdmission<TWaiter>
         return true;
     }
 
-    /// <summary>On the leader: decodes the condition at the beginning of some bytes.</summary>
+    /// <summary>
+    /// On the leader: decodes the condition at the start of the bytes, and reports the length of its encoding.
+    /// </summary>
     /// <exception cref="FormatException">The bytes are malformed.</exception>
     IProposalCondition ReadCondition(ReadOnlyMemory<byte> bytes, out int length) =>
         throw new FormatException("A proposal has a condition, but this node knows none.");

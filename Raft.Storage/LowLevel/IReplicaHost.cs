@@ -4,7 +4,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The part of <see cref="IReplicaHost{TWaiter}"/> that does not depend on how requests are represented.
+/// The callbacks and settings that a program gives its <see cref="RaftReplica"/>. This base interface holds those that
+/// do not involve individual requests; implement <see cref="IReplicaHost{TWaiter}"/>.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IReplicaHost
@@ -22,8 +23,8 @@ public interface IReplicaHost
     TimeSpan TickInterval => TimeSpan.FromMilliseconds(25);
 
     /// <summary>
-    /// Called under the consensus lock when this member has become the leader. Entries that are appended here precede
-    /// all queued proposals.
+    /// Called under the consensus lock (which serializes all calls into Raft) when this member has become the leader.
+    /// Entries that are appended here precede all queued proposals.
     /// </summary>
     void OnBecameLeader(RaftServer server)
     {
@@ -40,7 +41,8 @@ public interface IReplicaHost
     void OnLogFailed(Exception exception) => Fail(exception);
 
     /// <summary>
-    /// Called on any thread, possibly within a step, when the replica cannot continue. The program must dispose of it.
+    /// Called on any thread, possibly within a step, when the replica cannot continue. The program must then dispose of
+    /// the replica.
     /// </summary>
     void Fail(Exception exception);
 }
@@ -57,8 +59,8 @@ public interface IReplicaHost
 public interface IReplicaHost<TWaiter> : IReplicaHost
 {
     /// <summary>
-    /// Whether a request keeps waiting when its leader is lost. Return true for a proposal only if all members
-    /// understand the <see cref="ProposalHeader"/>.
+    /// Whether a request keeps waiting when its leader is lost. A waiting proposal is resent with an id in its
+    /// <see cref="ProposalHeader"/>, so return true for a proposal only if all members understand that header.
     /// </summary>
     bool SurvivesLeaderChange(in TWaiter waiter) => true;
 
@@ -70,7 +72,10 @@ public interface IReplicaHost<TWaiter> : IReplicaHost
 
     /// <summary>Delivers the next committed entry, of any type.</summary>
     /// <param name="entry">The entry, without its <see cref="ProposalHeader"/>.</param>
-    /// <param name="id">The id in that header, for <see cref="AppliedProposals"/>.</param>
+    /// <param name="id">
+    /// The proposal id from that header. Record it in <see cref="AppliedProposals"/>, the table that prevents a resent
+    /// proposal from being applied twice.
+    /// </param>
     /// <param name="waiter">The request that proposed the entry at this member, if any.</param>
     void OnCommitted(in LogEntry entry, ProposalId id, in TWaiter waiter);
 
@@ -84,8 +89,8 @@ public interface IReplicaHost<TWaiter> : IReplicaHost
     void OnLost(in TWaiter waiter, ProposalFate fate);
 
     /// <summary>
-    /// Reports that a proposal was queued again, because the entry that this member appended for it as the leader may
-    /// be overwritten. It may end up in another entry.
+    /// Reports that a proposal was queued again. This member appended it as the leader and was then deposed, so its
+    /// entry may be overwritten. The proposal may then be committed in a different entry.
     /// </summary>
     void OnProposalRequeued(in TWaiter waiter)
     {

@@ -5,10 +5,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
-/// <summary>Hashes what <see cref="IStateMachine{TResult}.CaptureDigest"/> writes, on a thread of its own.</summary>
+/// <summary>
+/// Computes the digest (a hash) of a node's state, which the members compare to detect a diverged replica.
+/// <see cref="IStateMachine{TResult}.CaptureDigest"/> captures the state and returns a callback that writes it. A
+/// separate thread hashes that output.
+/// </summary>
 /// <param name="machine">The program's state machine.</param>
 /// <param name="getBlockedReason">
-/// Returns why no digest can be taken now, because the state does not match the last applied entry; otherwise null.
+/// Returns null if a digest can be taken now. While the state does not match the last applied entry, returns the
+/// reason.
 /// </param>
 /// <param name="isSupportedByAll">Returns whether all members run a release that can compare digests.</param>
 /// <param name="options">The node's settings.</param>
@@ -22,6 +27,7 @@ internal sealed class StateMachineDigests<TResult>(
 
     public TimeSpan Interval => options.DigestInterval;
 
+    /// <summary>Returns the first 128 bits of the SHA-256 of the callback's output.</summary>
     public static UInt128 Hash(Action<Stream> write)
     {
         using SHA256 hash = SHA256.Create();
@@ -31,6 +37,7 @@ internal sealed class StateMachineDigests<TResult>(
         return BinaryPrimitives.ReadUInt128LittleEndian(hash.Hash);
     }
 
+    /// <summary>Calls <paramref name="done"/> with the digest, or with null if none could be computed.</summary>
     public void Compute(Action<ComputedDigest?> done)
     {
         long began = Stopwatch.GetTimestamp();

@@ -5,14 +5,15 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>Replaces a running replica's damaged files from its memory. Used only by the tick thread.</summary>
 /// <remarks>
-/// Nothing is patched in place, so a crash during a repair leaves no more damage than there was. A snapshot is taken
-/// again, and the metadata is written to a new file. For a damaged segment, the log switches to a new segment, a
-/// snapshot is taken that covers all earlier entries, and compaction deletes the damaged file. That snapshot has to
-/// wait until those entries are applied.
+/// Nothing is patched in place, so a crash during a repair leaves no more damage than there was. A damaged snapshot is
+/// replaced by taking a new one. Damaged metadata is written to a new file. For a damaged log segment, the log switches
+/// to a new segment, a snapshot is taken that covers all earlier entries, and compaction deletes the damaged file. That
+/// snapshot has to wait until those entries are applied.
 /// </remarks>
 internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
 {
-    // In milliseconds: the growing pause between attempts, and the time after which a leader lets another member lead.
+    // In milliseconds: the bounds of the pause between repair attempts, and how long a leader may have unrepaired
+    // damage before it transfers leadership.
     private const long MinPause = 20;
     private const long MaxPause = 2000;
     private const long TransferDelay = 5000;
@@ -40,17 +41,20 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         if (_known.Length == 0 || now < _nextAttemptAt)
             return;
 
+        // Back off: pause for half of the time since the damage was found.
         _nextAttemptAt = now + Math.Clamp((now - _foundAt) / 2, MinPause, MaxPause);
         if (metadata is not null)
             replica.Scrubber.RunInBackground(files.MetadataFile.Rewrite);
 
-        long needed = segments.Length == 0 ? 0 : DiscardSegments(log, segments.Max(segment => segment.Sequence));
-        if (snapshot is not null || (needed > 0 && replica.Loop.AppliedIndex >= needed))
+        // The index that a new snapshot must reach before the damaged segments can be deleted; 0 if none is needed.
+        long neededIndex =
+            segments.Length == 0 ? 0 : DiscardSegments(log, segments.Max(segment => segment.Sequence));
+        if (snapshot is not null || (neededIndex > 0 && replica.Loop.AppliedIndex >= neededIndex))
             replica.Snapshots.TakeUnlessPaused();
 
-        // Followers that need the damaged data can get it from another leader. One transfer is enough: if all members
-        // have damage, leadership must not circulate.
-        if ((snapshot is not null || needed > 0) && !_hasTransferred && now - _foundAt > TransferDelay
+        // Followers that need the damaged data can get it from another leader. Transfer only once, or leadership would
+        // circulate forever if all members had damage. Target 0 lets Raft choose the successor.
+        if ((snapshot is not null || neededIndex > 0) && !_hasTransferred && now - _foundAt > TransferDelay
             && !replica.Snapshots.IsInProgress && replica.State.Role == RaftRole.Leader)
         {
             replica.Step(server => _hasTransferred = server.TransferLeadership(0));
@@ -82,15 +86,15 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
     /// <returns>0 if the segments were freed; otherwise the index that a snapshot has to reach.</returns>
     private long DiscardSegments(RaftLog log, uint through)
     {
-        long needed = 0;
+        long neededIndex = 0;
         replica.Step(server =>
         {
             long last = log.EndSegment(through);
             if (server.CompactLog(last))
                 log.FreeUnusedSegments();
             else
-                needed = last;
+                neededIndex = last;
         });
-        return needed;
+        return neededIndex;
     }
 }

@@ -56,6 +56,8 @@ internal static partial class Daemon
         using Process process = Process.Start(start)!;
         using (Stream input = process.StandardInput.BaseStream)
             input.Write(ByteText.Encode(standardInput));
+        // The child writes its log to standard output, followed by StartedMark once it has started. If the output ends
+        // without that byte, the child has failed.
         using MemoryStream log = new();
         Stream output = process.StandardOutput.BaseStream;
         for (int next = output.ReadByte(); next >= 0; next = output.ReadByte())
@@ -82,6 +84,7 @@ internal static partial class Daemon
         _ = NewSession();
         using SafeFileHandle devNull =
             File.OpenHandle("/dev/null", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
+        // Point the descriptors of standard input, output and error at /dev/null.
         for (int standard = 0; standard <= 2; standard++)
             _ = Duplicate(devNull, standard);
         return launcher;

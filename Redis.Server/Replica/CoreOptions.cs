@@ -2,9 +2,10 @@ using Raft.Core;
 
 namespace Redis.Server;
 
-/// <summary>Translates the user's options into those of Raft.Core.</summary>
+/// <summary>Translates the server's raft.* options into the <see cref="RaftOptions"/> of Raft.Core.</summary>
 internal sealed class CoreOptions(ServerOptions options)
 {
+    // Whether lease reads were enabled when the node started.
     private readonly bool _leaseReads = options.Raft.QuorumReads == QuorumReads.Lease;
 
     public RaftOptions Current
@@ -22,7 +23,9 @@ internal sealed class CoreOptions(ServerOptions options)
                 MaxAppendBytes = raft.AppendReqMaxSize,
                 MaxSnapshotChunksInFlight = raft.SnapshotReqMaxCount,
                 MaxSnapshotChunkBytes = raft.SnapshotReqMaxSize,
+                // LogDisableApply is for fault injection: a limit of 0 stops entries from being applied.
                 MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0 : new RaftOptions().MaxUnappliedBytes,
+                // The log tail that is kept after a snapshot may fill at most a quarter of the log.
                 KeptBytes = Math.Min(new RaftOptions().KeptBytes, raft.LogMaxFileSize / 4),
             };
         }

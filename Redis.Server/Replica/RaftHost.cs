@@ -103,12 +103,18 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public ServerApplyLoop ApplyLoop { get; }
 
+    /// <summary>Submits requests to the replica, and queues committed entries for the apply loop.</summary>
     public Consensus Consensus { get; }
 
     public RaftReplica Replica => Consensus.Replica;
 
+    /// <summary>Replicates the options that affect data, so that all nodes apply entries alike.</summary>
     public SharedOptions SharedOptions { get; }
 
+    /// <summary>
+    /// The group version: the feature level of this Raft group. The leader raises it with a log entry once all members
+    /// support a newer one.
+    /// </summary>
     public int GroupVersion => _upgrade.Version;
 
     public int AppliedGroupVersion => _upgrade.AppliedVersion;
@@ -117,8 +123,10 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
 
+    /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
     public bool ForwardsRequests => _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.ProposalIds;
 
+    /// <summary>Whether a member is known not to support the newest group version.</summary>
     public bool HasOlderMember => _upgrade.IsHeldBack;
 
     public PeerMesh Mesh { get; }
@@ -133,14 +141,18 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public ProxyCounters ProxyCounters { get; } = new();
 
+    /// <summary>Holds back requests while no leader is known, so that clients see a pause instead of errors.</summary>
     public ElectionPause ElectionPause { get; }
 
+    /// <summary>Decides from the node's state and role whether it can serve data.</summary>
     public Admission Admission { get; } = new();
 
     public PeerClocks Clocks => Replica.Clocks;
 
+    /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
     public long Time => _time.Now;
 
+    /// <summary><see cref="Time"/>, but never before the timestamp of the last applied entry.</summary>
     public long NextEntryTime => Math.Max(_time.Now, ApplyLoop.ClusterTime);
 
     public SnapshotManager Snapshots => Replica.Snapshots;
@@ -151,6 +163,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public SyncStatistics? Syncs => Startup.Files?.Log?.Statistics;
 
+    /// <summary>Handles the completed and failed syncs of the Raft log.</summary>
     public LogEvents LogEvents { get; }
 
     public event Action<TimeSpan> SyncMeasured
@@ -170,9 +183,10 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public bool IsFollower => Admission.State != NodeState.Uninitialized && Consensus.State.Role != RaftRole.Leader;
 
+    /// <summary>The current members and leader.</summary>
     public GroupView Group => GroupView.Of(Consensus, Self);
 
-    /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts the clock.</summary>
+    /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts Raft's tick timer.</summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
     {
@@ -186,6 +200,9 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public void AnnounceAddress() => Consensus.Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
 
+    /// <summary>
+    /// Backpressure: waits until Raft accepts more writes. If it already does, waits for the shard router instead.
+    /// </summary>
     public Task WaitForCapacityAsync()
     {
         Task capacity = Consensus.Backpressure.WaitForCapacityAsync();
@@ -193,7 +210,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     }
 
     /// <summary>
-    /// Forces this node to be the only member, and saves everything that its log holds in a snapshot.
+    /// Disaster recovery: makes this node the only member, applies its whole log, and saves a snapshot.
     /// </summary>
     /// <returns>Null on success; otherwise the reason.</returns>
     public async Task<string?> RecoverAloneAsync()
@@ -203,7 +220,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         while (ApplyLoop.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
-        ApplyLoop.Invoke(_context.Replacement.DropCopy); // an unfinished copy can never be completed
+        // Discard a partly received dataset that was to replace the keys. It can never be completed.
+        ApplyLoop.Invoke(_context.Replacement.DropCopy);
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
@@ -229,6 +247,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         Consensus.Dispose();
         Mesh.Dispose();
         Replica.Close();
+        // If the node was removed, or must rejoin because its files are damaged, move the files into a subdirectory.
         if (_wasRemoved != 0)
             Membership.ArchiveRemovedNode();
         else if (_ended.Task.Exception?.InnerException is RejoinException)
@@ -275,6 +294,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         int nodeId, string address, PeerLane lane, CancellationToken cancellation) =>
         PeerHandshake.ConnectAsync(_dial, address, Self.ForPeers, nodeId, PeerPurpose.Raft, cancellation);
 
+    // Members of every version accept the extra connection for large frames.
     bool IPeerHost.HasLanes(int version) => true;
 
     IReadOnlyList<string> IPeerHost.SeedAddresses => Membership.SeedAddresses;
@@ -314,6 +334,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
             OnRemoved();
     }
 
+    /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
     public long ReadTime() =>
         Consensus.State.Role == RaftRole.Leader ? _time.Now : Consensus.LeaderTime ?? _time.Now;
 
@@ -330,7 +351,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         Ticked?.Invoke();
         if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
         {
-            // Before an entry of this term is applied, the log may hold newer options or a newer version.
+            // Propose only after an entry of this term is applied. Until then, unapplied entries may hold newer options
+            // or a newer group version.
             SharedOptions.ProposeIfChanged();
             _upgrade.ProposeIfDue();
         }

@@ -3,8 +3,9 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Other clusters that were recently seen at this cluster's addresses. That happens when a majority loses its disks and
-/// bootstraps an empty cluster beside the nodes that still have the data. Thread-safe.
+/// Tracks other clusters that were recently seen at this cluster's addresses, to warn the operator. For example, a
+/// majority of the nodes lose their disks and bootstrap a new, empty cluster, while the remaining nodes still have the
+/// old cluster's data. Thread-safe.
 /// </summary>
 /// <param name="getMilliseconds">A monotonic clock, in milliseconds.</param>
 /// <param name="logger">Gets a warning for each new cluster.</param>
@@ -17,7 +18,7 @@ internal sealed class ForeignClusters(Func<long> getMilliseconds, ILogger logger
     private readonly Lock _lock = new();
     private readonly SortedDictionary<string, (string Address, long SeenAt)> _found = new(StringComparer.Ordinal);
 
-    /// <summary>One line for each cluster.</summary>
+    /// <summary>One warning for each foreign cluster.</summary>
     public IReadOnlyList<string> Warnings
     {
         get
@@ -30,7 +31,9 @@ internal sealed class ForeignClusters(Func<long> getMilliseconds, ILogger logger
         }
     }
 
-    /// <summary>Records that a member of another cluster has connected, or has replied at a seed's address.</summary>
+    /// <summary>
+    /// Records that a member of another cluster has connected, or has replied at one of the configured seed addresses.
+    /// </summary>
     public void Add(string clusterId, string address)
     {
         // Validate both strings: they come from the other node, and end up in the log and in line-based status output.

@@ -3,9 +3,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Tracks since when members have been unreachable, and which of them have a successor: a node of the same kind (voter,
-/// learner or witness) that joined later. One successor replaces one member, so removing an absent member never leaves
-/// fewer members of its kind than there were when it became unreachable.
+/// Finds unreachable members that have been replaced and can therefore be removed. A member is replaced once it has a
+/// successor: a node with the same role (voter, learner or witness) that joined after the member became unreachable.
+/// Each successor replaces only one member, so a removal never shrinks a role below its former size.
 /// </summary>
 internal sealed class AbsentMembers
 {
@@ -27,8 +27,9 @@ internal sealed class AbsentMembers
     }
 
     /// <summary>
-    /// Returns the id of a member that has a successor and became unreachable at or before the given time; 0 if there
-    /// is none.
+    /// Returns the id of a member that can be removed, or 0. The member must have been unreachable since
+    /// <paramref name="absentSince"/> or longer, its role must have more members than intended, and one of them must be
+    /// a reachable node that joined later.
     /// </summary>
     public int FindReplaced(long absentSince) => _absences.FirstOrDefault(absence =>
         absence.Value.Since <= absentSince
@@ -37,23 +38,25 @@ internal sealed class AbsentMembers
         && kind.Any(other => other.Id > absence.Value.NewestId && !_absences.ContainsKey(other.Id))).Key;
 
     /// <summary>
-    /// How many members of the given member's kind the cluster should have: the current number, not counting absent
-    /// members that already have a successor.
+    /// How many members with the given member's role the cluster should have. Normally this is their current number. If
+    /// some of them are already absent, the current number may include their successors, so the smallest size recorded
+    /// for those absences is used.
     /// </summary>
     private int IntendedSize(Member member)
     {
         Member[] kind = SameKindAs(member);
-        int[] earlier =
+        int[] sizes =
             [.. kind.Where(other => _absences.ContainsKey(other.Id)).Select(other => _absences[other.Id].Size)];
-        return Math.Clamp(earlier.DefaultIfEmpty(kind.Length).Min(), kind.Length - earlier.Length, kind.Length);
+        // The result lies between the number of members without a recorded absence and the number of all members.
+        return Math.Clamp(sizes.DefaultIfEmpty(kind.Length).Min(), kind.Length - sizes.Length, kind.Length);
     }
 
-    /// <summary>The members with the same role, except those that still wait for their promotion.</summary>
+    /// <summary>The members with the same role, except new members that have yet to be promoted to voters.</summary>
     private Member[] SameKindAs(Member member) =>
         [.. _members.Members.Where(other => other.Role == member.Role && other.HasIntendedRole())];
 
     /// <param name="Since">When the member became unreachable.</param>
-    /// <param name="NewestId">The highest id in use at that time.</param>
-    /// <param name="Size">The intended number of members of its kind at that time.</param>
+    /// <param name="NewestId">The highest node id at that time. A member with a higher id joined later.</param>
+    /// <param name="Size">The intended number of members with its role at that time.</param>
     private readonly record struct Absence(long Since, int NewestId, int Size);
 }

@@ -13,10 +13,15 @@ internal sealed class HealthLog(MembershipContext context)
 
     private static readonly TimeSpan SlowSync = TimeSpan.FromMilliseconds(200);
 
+    // By node id, the problem that was last logged; empty for a healthy member.
     private readonly Dictionary<int, string> _problems = [];
+
     private TimeSpan _syncTime;
     private long _syncCount;
+
+    // The acknowledged entry that was last reported as missing from this node's disk.
     private EntryId _forgotten;
+
     private bool _isDiskLow;
 
     /// <summary>Call about once a second.</summary>
@@ -65,7 +70,8 @@ internal sealed class HealthLog(MembershipContext context)
     }
 
     /// <summary>
-    /// Warns if this node's disk has lost acknowledged entries, even if the leader has sent them again since.
+    /// Warns once if this node's disk has lost an acknowledged entry. The warning is logged even if the leader has
+    /// since sent the entry again.
     /// </summary>
     private void CheckLostEntries(EntryId forgotten)
     {
@@ -93,8 +99,8 @@ internal sealed class HealthLog(MembershipContext context)
                 "differs from the majority and gets a snapshot",
             { State: PeerState.Snapshot } => "is too far behind for the log and gets a snapshot",
             { LagEntries: > MaxLagEntries } => "falls behind",
-            _ when context.Replica.Clocks.OffsetOf(peer.Id) is not 0 and long error =>
-                $"has a clock that is {Math.Abs(error) / 1000} s {(error > 0 ? "ahead" : "behind")}: set it",
+            _ when context.Replica.Clocks.OffsetOf(peer.Id) is not 0 and long skew =>
+                $"has a clock that is {Math.Abs(skew) / 1000} s {(skew > 0 ? "ahead" : "behind")}: set it",
             _ => "",
         };
         if (problem == _problems.GetValueOrDefault(peer.Id, ""))

@@ -8,19 +8,24 @@ internal static class CommandRules
 {
     public static IReadOnlyList<string> Canonicalize(CommandSet commands, CommandTable table)
     {
+        // A set that began with +@all also allows future commands, and is described by subtracting. Any other set is
+        // described by adding to -@all.
         bool adds = !commands.IncludesFuture;
         List<string> rules = [adds ? "-@all" : "+@all"];
+        // The commands that the rules so far allow.
         CommandSet described = new();
         if (!adds)
             described.AllowAll();
 
-        CommandSet left = commands.Copy();
+        // The target set, in which the commands of each chosen category are then flipped, so that they no longer count
+        // as wanted.
+        CommandSet remaining = commands.Copy();
         HashSet<AclCategories> used = [];
-        while (BestCategory(left, table, adds, used) is { } best)
+        while (BestCategory(remaining, table, adds, used) is { } best)
         {
             used.Add(best);
             described.Change(table.Commands, best, adds);
-            left.Change(table.Commands, best, !adds);
+            remaining.Change(table.Commands, best, !adds);
             rules.Add($"{(adds ? '+' : '-')}@{NameOf(best)}");
         }
 
@@ -32,8 +37,9 @@ internal static class CommandRules
         CommandInfo.Categories.First(one => one.Category == category).Name;
 
     /// <summary>
-    /// Picks the category that covers the fewest unwanted commands. Ties go to the one that covers the most wanted
-    /// commands.
+    /// Picks the next category to add or subtract, or null if none helps. A command is "wanted" if the rule would give
+    /// it the right permission, and "unwanted" otherwise. A category must have more wanted than unwanted commands. The
+    /// fewest unwanted commands win, and then the most wanted ones.
     /// </summary>
     private static AclCategories? BestCategory(CommandSet remaining, CommandTable table, bool adds,
         HashSet<AclCategories> used)
@@ -58,6 +64,7 @@ internal static class CommandRules
         return best;
     }
 
+    /// <summary>Counts a category's allowed (On) and denied (Off) commands, including subcommands.</summary>
     private static (int On, int Off) Count(CommandSet commands, IEnumerable<Command> candidates, AclCategories category)
     {
         int on = 0;
@@ -74,6 +81,10 @@ internal static class CommandRules
         return (on, off);
     }
 
+    /// <summary>
+    /// Adds a rule for each command that the category rules got wrong, and for each first argument that is allowed
+    /// although its command is denied (such as +select|0).
+    /// </summary>
     private static void AddCommandRules(CommandSet commands, CommandSet described, IEnumerable<Command> candidates,
         List<string> rules)
     {

@@ -18,7 +18,9 @@ internal enum CommandTraits
     /// <summary>The command watches keys (WATCH).</summary>
     Watches = 1 << 2,
 
-    /// <summary>The command ends a transaction, and may name keys in its conditions (EXEC).</summary>
+    /// <summary>
+    /// The command ends a transaction, and its arguments may name keys on which the transaction is conditional (EXEC).
+    /// </summary>
     EndsTransaction = 1 << 3,
 
     /// <summary>The first argument selects the database for subsequent commands (SELECT).</summary>
@@ -33,7 +35,9 @@ internal enum CommandTraits
     /// <summary>The command changes part of a string and preserves its TTL.</summary>
     ModifiesStringInPlace = 1 << 7,
 
-    /// <summary>The command is used in the Redis replication stream to change only a key's TTL.</summary>
+    /// <summary>
+    /// The command is how Redis's replication stream expresses a change of a key's TTL (PEXPIREAT, PERSIST).
+    /// </summary>
     ReplicatesExpiry = 1 << 8,
 
     /// <summary>The first argument is a channel, which the ACL must allow.</summary>
@@ -46,8 +50,8 @@ internal enum CommandTraits
     TakesChannelPatterns = 1 << 11,
 
     /// <summary>
-    /// Followers accept the command regardless of raft.follower-proxy, because client libraries publish on the node
-    /// where they subscribe.
+    /// Followers accept the command even if they do not forward other writes (raft.follower-proxy), because client
+    /// libraries publish on the node where they subscribe.
     /// </summary>
     AcceptedByFollowers = 1 << 12,
 
@@ -58,8 +62,8 @@ internal enum CommandTraits
     TakesScriptDigest = 1 << 14,
 
     /// <summary>
-    /// The reply differs from node to node, so a script must not see the local reply: it could store the reply, and the
-    /// replicas would diverge.
+    /// The reply differs from node to node (MEMORY USAGE, OBJECT IDLETIME). A script that stored its own node's reply
+    /// would make the replicas diverge, so scripts get the leader's reply instead.
     /// </summary>
     NodeLocalReply = 1 << 20,
 }

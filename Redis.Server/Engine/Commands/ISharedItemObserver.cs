@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Observes the users, function libraries and scripts that all shard groups share.</summary>
+/// <summary>
+/// Observes changes to shared items: the ACL users, function libraries and scripts that must be the same in all shard
+/// groups. The sharding module uses it to propagate each change to the other groups.
+/// </summary>
 internal interface ISharedItemObserver
 {
     /// <summary>A command has changed or deleted an item.</summary>
@@ -13,9 +16,10 @@ internal interface ISharedItemObserver
     void OnBackupRestored();
 
     /// <summary>
-    /// Whether another shard group has already propagated a change of this item to this group. Cluster clients send the
-    /// same FUNCTION command to every group, and the later copies must succeed instead of failing with "already exists"
-    /// or "not found". Each result of true uses up one of the allowed repeats.
+    /// Whether the running command only repeats a change that another shard group has already propagated to this group.
+    /// Cluster clients send the same FUNCTION command to every group, and such a repeat must succeed instead of failing
+    /// with "already exists" or "not found". A change allows a limited number of repeats, and a result of true uses one
+    /// up.
     /// </summary>
     bool TryConsumeExpectedRepeat(SharedItemKind kind, string name);
 }

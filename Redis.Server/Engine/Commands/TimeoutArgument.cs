@@ -4,13 +4,13 @@ namespace Redis.Server.Engine;
 internal static class TimeoutArgument
 {
     /// <summary>
-    /// Computes the deadline in cluster time; long.MaxValue means none. On invalid input, writes an error reply and
-    /// returns false.
+    /// Computes the deadline in cluster time (the leader's timestamps in the log); long.MaxValue means none. On invalid
+    /// input, writes an error reply and returns false.
     /// </summary>
     public static bool TryParse(CommandContext context, ReadOnlySpan<byte> argument, out long deadline)
     {
         deadline = long.MaxValue;
-        // A blocked command that is being served already has its deadline.
+        // A blocked command runs again when its key is ready. It keeps the deadline of its first run.
         if (context.Waiting.IsServing)
             return true;
         if (!LongDouble.TryParse(argument, out LongDouble seconds))
@@ -19,6 +19,8 @@ internal static class TimeoutArgument
             return false;
         }
 
+        // A timeout too large for a long converts to a negative number. While the cluster runs at a version before
+        // GroupVersion.Timeouts, an overflow keeps its old outcome below, so that all replicas agree.
         long milliseconds = seconds.ToMillisecondsCeiling();
         if (seconds.Sign > 0 && (milliseconds < 0 || milliseconds > long.MaxValue - context.Now)
             && context.Version >= GroupVersion.Timeouts)

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Marks the request of a client that sent ASKING. Layout: kind, inner payload.</summary>
+/// <summary>
+/// Marks the log entry payload of a request that the client preceded with Redis Cluster's ASKING. The marker is one
+/// byte in front of the original payload.
+/// </summary>
 internal static class AskingPayload
 {
     public static byte[] Wrap(ReadOnlySpan<byte> payload) => [EntryPayload.Asking, .. payload];

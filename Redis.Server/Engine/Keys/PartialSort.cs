@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. Which
-/// of several equal elements land in the range depends on the exact steps, and a server that replicates from Redis must
-/// store the same elements as Redis.
+/// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. It
+/// follows Redis's algorithm step by step, because the steps decide which of several equal elements land in the range.
+/// When this server replicates such a command from Redis, it must store the same elements.
 /// </summary>
 /// <remarks>
 /// The algorithm is from J. Bentley and M. McIlroy, "Engineering a Sort Function", Software: Practice and Experience 23
@@ -11,10 +11,11 @@ namespace Redis.Server.Engine;
 /// </remarks>
 /// <param name="items">The elements to sort in place.</param>
 /// <param name="compare">The ordering.</param>
-/// <param name="compareTotal">The same ordering with all ties broken.</param>
+/// <param name="compareTotal">The same ordering with all ties broken, for the fallback to the built-in sort.</param>
 internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare, Comparison<T> compareTotal)
 {
-    // Only adversarial input, on which quicksort is quadratic, needs this many rounds.
+    // After this many partitioning rounds, fall back to the built-in sort. Only adversarial input, on which quicksort
+    // is quadratic, gets that far.
     private const int MaxRounds = 200;
 
     private readonly Span<T> _items = items;
@@ -33,6 +34,7 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
             }
 
             (int smaller, int larger) = Partition(start, length);
+            // Recurse into the smaller elements, and loop on the larger ones. Skip a side that lies outside the range.
             if (smaller > 1 && first < start + smaller && last >= start)
                 Sort(start, smaller, first, last, rounds);
 
@@ -56,7 +58,9 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
     {
         Swap(start, Pivot(start, length));
         int end = start + length;
-        int equalsBefore = start + 1, low = start + 1; // the ends of the equal and of the smaller elements
+        // During the scan the layout is: equal | smaller | unscanned (low to high) | larger | equal. The equal
+        // elements lie before equalsBefore and after equalsAfter, and are swapped into the middle at the end.
+        int equalsBefore = start + 1, low = start + 1;
         int equalsAfter = end - 1, high = end - 1;
         while (true)
         {

@@ -23,9 +23,9 @@ internal static class WatchCommands
             return;
         }
 
-        // Cluster time advances only with log entries, so it can lag behind the leader's clock. If a key's TTL has
-        // passed on the leader's clock but not in cluster time, Peek sets SawExpiredKey. Watch nothing in that case:
-        // the caller runs WATCH again after an entry has advanced cluster time.
+        // Keys expire by cluster time, the timestamp of the last applied log entry, which can lag behind the leader's
+        // clock. If a key has expired by that clock but not yet by cluster time, Peek sets SawExpiredKey. Watch nothing
+        // in that case: the caller runs WATCH again after a new entry has advanced cluster time.
         for (int i = 1; i < args.Count; i++)
             context.Keyspace.Peek(args[i]);
         if (context.Databases.SawExpiredKey)

@@ -13,12 +13,13 @@ internal static class Crc64
     /// <summary>0xad93d23594c935a9 with its bits reversed.</summary>
     private const ulong Polynomial = 0x95ac9329ac4bc9b5;
 
+    // The bytes in one 128-bit vector.
     private const int Lane = 16;
 
     private static readonly ulong[] Tables = BuildTables();
 
-    // The constants that advance each half of a lane by 128 bits. The exponents are one lower because a product of
-    // reflected values gains a factor of x.
+    // Folding moves a lane forward by 128 bits: its two halves are multiplied by x^192 and x^128, modulo the
+    // polynomial. A carry-less product of bit-reflected values gains a factor of x, so each exponent here is one lower.
     private static readonly Vector128<ulong> Factors = Vector128.Create(PowerOfX(64 + 127), PowerOfX(127));
 
     /// <summary>Extends the checksum <paramref name="crc"/> with <paramref name="data"/>.</summary>
@@ -27,7 +28,8 @@ internal static class Crc64
         if (!Pclmulqdq.IsSupported || data.Length < 4 * Lane)
             return ByTables(crc, data);
 
-        // Folds the data into one lane that leaves the same remainder.
+        // Fold the data, 16 bytes at a time, into one lane with the same CRC. The tables then process that lane and the
+        // remaining bytes.
         Vector128<ulong> factors = Factors;
         Vector128<ulong> folded = Vector128.Create(data).AsUInt64() ^ Vector128.CreateScalar(crc);
         for (data = data[Lane..]; data.Length >= Lane; data = data[Lane..])
@@ -64,6 +66,7 @@ internal static class Crc64
         return crc;
     }
 
+    /// <summary>Returns x^exponent modulo the polynomial. In reflected form, the top bit stands for 1.</summary>
     private static ulong PowerOfX(int exponent) => Shift(1UL << 63, exponent);
 
     /// <summary>Multiplies by x to the power of <paramref name="bits"/>, modulo the polynomial.</summary>

@@ -1,19 +1,21 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A database that is being loaded from a file. Every key must get back the index that it had in the keyspace, so that
-/// key order is the same on all replicas. A snapshot saves a key early if a write is about to change it, so this class
-/// collects the original indexes of such keys.
+/// A database that is being loaded from an RDB file. Every key must get back its original index in the keyspace, so
+/// that key order is the same on all replicas. A snapshot normally writes keys in index order. But if a command is
+/// about to change a key, the snapshot writes that key early, together with its index. This class collects those
+/// indexes, and restores the order after loading.
 /// </summary>
 internal sealed class LoadedDatabase(Keyspace keyspace)
 {
-    private readonly List<(int Place, int Number)> _outOfOrder = [];
+    private readonly List<(int Position, int Index)> _outOfOrder = [];
     private bool _hasKeys;
 
     public ulong Number => (ulong)keyspace.Number;
 
     /// <summary>
-    /// Presizes the keyspace. Ignored after the first key, because the loader then owns the keyspace.
+    /// Presizes the keyspace. Ignored after the first key, because from then on only the code that inserts the keys may
+    /// touch the keyspace.
     /// </summary>
     public void Reserve(int keys)
     {
@@ -41,29 +43,30 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
     {
         if (_outOfOrder.Count == 0)
             return;
+        // For each position in the file, the key's original index; -1 while it is unassigned.
         int[] indexes = new int[keyspace.Count];
         bool[] isTaken = new bool[keyspace.Count];
         Array.Fill(indexes, -1);
-        foreach ((int place, int number) in _outOfOrder)
+        foreach ((int position, int index) in _outOfOrder)
         {
-            if ((uint)place >= (uint)indexes.Length || (uint)number >= (uint)indexes.Length
-                || indexes[place] >= 0 || isTaken[number])
+            if ((uint)position >= (uint)indexes.Length || (uint)index >= (uint)indexes.Length
+                || indexes[position] >= 0 || isTaken[index])
             {
                 throw new RdbFormatException("The order of keys is damaged");
             }
 
-            indexes[place] = number;
-            isTaken[number] = true;
+            indexes[position] = index;
+            isTaken[index] = true;
         }
 
         int next = 0;
-        foreach (ref int number in indexes.AsSpan())
+        foreach (ref int index in indexes.AsSpan())
         {
-            if (number >= 0)
+            if (index >= 0)
                 continue;
             while (isTaken[next])
                 next++;
-            number = next++;
+            index = next++;
         }
 
         keyspace.Permute(indexes);

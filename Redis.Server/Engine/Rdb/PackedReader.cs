@@ -4,8 +4,8 @@ using System.Buffers.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Reads the elements of a small collection that an RDB file stores as one string. An instance is reused across values,
-/// and every length in the input is bounds-checked.
+/// Reads the elements of a small collection that an RDB file stores as one string, such as a listpack or a ziplist. An
+/// instance is reused across values, and every length in the input is bounds-checked.
 /// </summary>
 internal abstract class PackedReader
 {
@@ -28,7 +28,10 @@ internal abstract class PackedReader
         ReadHeader();
     }
 
-    /// <summary>The next element, valid until the next call; an integer as its digits.</summary>
+    /// <summary>
+    /// Reads the next element, or returns false at the end. An integer is returned as decimal digits. The span is valid
+    /// until the next call.
+    /// </summary>
     public abstract bool TryNext(out ReadOnlySpan<byte> element);
 
     /// <summary>Returns the next element, and throws if there is none.</summary>
@@ -51,7 +54,7 @@ internal abstract class PackedReader
         return bytes;
     }
 
-    /// <summary>Checks that an end mark was the last byte.</summary>
+    /// <summary>Called after the terminator byte was read. Throws if more bytes follow.</summary>
     protected void CheckEnd()
     {
         if (Position != Blob.Length)
@@ -64,7 +67,9 @@ internal abstract class PackedReader
         return _digits.AsSpan(0, length);
     }
 
-    /// <summary>A little endian two's complement integer of 1, 2, 3, 4 or 8 bytes, as digits.</summary>
+    /// <summary>
+    /// Reads a little-endian signed integer of 1, 2, 3, 4 or 8 bytes, and returns its decimal digits.
+    /// </summary>
     protected ReadOnlySpan<byte> IntegerDigits(int size)
     {
         ReadOnlySpan<byte> bytes = Take(size);

@@ -120,6 +120,9 @@ internal sealed class RdbOutput : IDisposable
 
     public void Double(double value) => Int64LittleEndian(BitConverter.DoubleToInt64Bits(value));
 
+    /// <summary>
+    /// Writes RDB's length encoding: 6 bits in one byte, 14 bits in two, or a type byte followed by 32 or 64 bits.
+    /// </summary>
     public void Length(ulong value)
     {
         Span<byte> free = Ensure(9);
@@ -150,6 +153,7 @@ internal sealed class RdbOutput : IDisposable
     /// <summary>Writes a string in its smallest form: as a 32-bit integer, compressed, or raw.</summary>
     public void String(ReadOnlySpan<byte> value)
     {
+        // A 32-bit integer has at most 11 characters.
         if (value.Length <= 11 && TryInteger(value, out int integer))
         {
             Integer(integer);
@@ -233,6 +237,7 @@ internal sealed class RdbOutput : IDisposable
     private bool TryCompressed(ReadOnlySpan<byte> value)
     {
         byte[] scratch = BufferPool.Rent(value.Length);
+        // Compression must save at least 4 bytes, as in Redis. The result is 0 if the output does not fit.
         int length = _compressor!.Compress(value, scratch.AsSpan(0, value.Length - 4));
         if (length > 0)
         {
@@ -246,6 +251,9 @@ internal sealed class RdbOutput : IDisposable
         return length > 0;
     }
 
+    /// <summary>
+    /// Returns the free end of the buffer, after making it at least <paramref name="count"/> bytes long.
+    /// </summary>
     private Span<byte> Ensure(int count)
     {
         if (_buffer.Length - _length < count)

@@ -14,8 +14,8 @@ internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart, 
     IReadOnlyList<RegisteredFunction> Functions)
 {
     /// <summary>
-    /// By function name, the Lua registry reference of the library reduced to the code that this function needs
-    /// (<see cref="LibraryPart"/>). A function's part is compiled on its first call.
+    /// The compiled parts, as Lua registry references by function name. A part is the library reduced to the code that
+    /// one function needs (<see cref="LibraryPart"/>). It is compiled on that function's first call.
     /// </summary>
     public Dictionary<string, int> Parts { get; } = new(StringComparer.Ordinal);
 
@@ -24,8 +24,9 @@ internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart, 
 }
 
 /// <summary>
-/// The function libraries, which are part of the replicated state. Every FCALL re-executes the top-level code that its
-/// function needs, so that library variables carry no state between calls and cannot make replicas diverge.
+/// The function libraries, which are part of the replicated state. A library variable that kept its value between calls
+/// could make replicas diverge. So every FCALL first re-executes the library's top-level code, reduced to the part that
+/// its function needs.
 /// </summary>
 internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPart
 {
@@ -64,7 +65,10 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     public FunctionLibrary? Find(byte[] code) =>
         _libraries.Values.FirstOrDefault(library => library.Code.AsSpan().SequenceEqual(code));
 
-    /// <summary>Returns the compiled part of the library that a function needs, compiling it on first use.</summary>
+    /// <summary>
+    /// Returns the Lua registry reference of the part of the library that a function needs, compiling it on first use.
+    /// If the library cannot be reduced, the part is the whole library.
+    /// </summary>
     public int PartFor(FunctionLibrary library, string function)
     {
         if (library.Parts.TryGetValue(function, out int part))
@@ -85,7 +89,8 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     }
 
     /// <summary>Loads a library from source that includes the shebang line. Returns null on error.</summary>
-    public FunctionLibrary? Load(byte[] code, bool replaces, out string error) => Load(code, replaces, out error, out _);
+    public FunctionLibrary? Load(byte[] code, bool replaces, out string error) =>
+        Load(code, replaces, out error, out _);
 
     /// <summary>Loads a library, and reports a conflict with another library. Returns null on error.</summary>
     /// <param name="code">The source, including the shebang line.</param>
@@ -96,6 +101,8 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? conflictingLibrary) =>
         Load(code, replaces, isRequested: true, out error, out conflictingLibrary);
 
+    // isRequested is true if a client's command loads the library. It is false for a library that is being restored:
+    // that code has loaded before, so the busy-script monitor does not supervise it.
     private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error,
         out string? conflictingLibrary)
     {
@@ -203,6 +210,7 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
         library.PartBytes = 0;
     }
 
+    /// <summary>Adds a library to the totals (sign 1), or subtracts it (sign -1).</summary>
     private void UpdateTotals(FunctionLibrary library, int sign)
     {
         Volatile.Write(ref _count, _count + sign);

@@ -14,9 +14,15 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     private const int MaxDepthErrors = 10_000;
     private const int MaxReplyLength = 512 << 20;
 
+    // The writer's length before this reply.
     private readonly int _start = reply.Length;
+
     private int _depthErrors;
 
+    /// <summary>
+    /// Whether to stop converting: the reply has exceeded a limit of this class, or the writer has dropped it as too
+    /// long.
+    /// </summary>
     private bool IsFull => reply.IsDropped || _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength;
 
     /// <summary>Writes the value on top of the stack and pops it.</summary>
@@ -102,8 +108,8 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     }
 
     /// <summary>
-    /// Writes the string on top of the stack as an error. An error that a command raised is not counted again in the
-    /// error statistics.
+    /// Writes the string on top of the stack as an error. If the table has ignore_error_stats_update set, a command
+    /// raised the error and it is already in the error statistics, so it is not counted again.
     /// </summary>
     private void WriteError()
     {
@@ -140,7 +146,7 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
 
     private void WriteArray(int depth)
     {
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         while (lua.GetRaw(-1, count + 1) != LuaType.Nil)
         {
@@ -149,12 +155,12 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
         }
 
         lua.Pop();
-        reply.EndDeferred(place, '*', count);
+        reply.EndDeferred(headerOffset, '*', count);
     }
 
     private void WriteMap(int depth)
     {
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         lua.PushNil();
         while (lua.Next(-2))
@@ -165,12 +171,12 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
             count++;
         }
 
-        reply.EndDeferred(place, '%', count);
+        reply.EndDeferred(headerOffset, '%', count);
     }
 
     private void WriteSet(int depth)
     {
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         lua.PushNil();
         while (lua.Next(-2))
@@ -181,7 +187,7 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
             count++;
         }
 
-        reply.EndDeferred(place, '~', count);
+        reply.EndDeferred(headerOffset, '~', count);
     }
 
     /// <summary>
@@ -190,8 +196,9 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     /// </summary>
     private bool TryWriteVerbatim()
     {
-        bool isWhole = lua.GetField(-1, "format"u8) == LuaType.String & lua.GetField(-2, "string"u8) == LuaType.String;
-        if (isWhole)
+        // The operator is &, not &&, so that both fields are always pushed.
+        bool hasBoth = lua.GetField(-1, "format"u8) == LuaType.String & lua.GetField(-2, "string"u8) == LuaType.String;
+        if (hasBoth)
         {
             Span<byte> format = stackalloc byte[3];
             format.Fill((byte)' ');
@@ -200,8 +207,8 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
             reply.VerbatimString(format, lua.Bytes(-1));
         }
 
-        lua.Pop(isWhole ? 2 : 3);
-        return isWhole;
+        lua.Pop(hasBoth ? 2 : 3);
+        return hasBoth;
     }
 
     /// <summary>Writes a double. Redis 7.0 prints NaN with its sign, which is usually negative on x86.</summary>

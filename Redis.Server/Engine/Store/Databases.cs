@@ -10,7 +10,7 @@ internal sealed class Databases
     private volatile Keyspace[] _keyspaces;
     private readonly EarliestExpiryTree _expiryTree = new();
 
-    // The databases that the current entry has modified, so that EndEntry need not visit the others.
+    // The databases that the current log entry has modified, so that EndEntry need not visit all databases.
     private readonly List<Keyspace> _modifiedKeyspaces = [];
     private long _usedMemory;
     private long _now;
@@ -74,8 +74,8 @@ internal sealed class Databases
     public void SuspendExpiry() => ExpiryCutoff = long.MinValue;
 
     /// <summary>
-    /// This node's wall clock during a read, otherwise 0. It is needed because <see cref="Now"/> advances only with log
-    /// entries.
+    /// During a read, this node's estimate of the leader's wall clock; otherwise 0. It gives a read the current time,
+    /// because <see cref="Now"/> advances only with log entries.
     /// </summary>
     public long Clock
     {
@@ -97,9 +97,10 @@ internal sealed class Databases
     public bool IsNoTouch { get; set; }
 
     /// <summary>
-    /// The leader's wall clock during a read, otherwise 0. Cluster time (<see cref="Now"/>) advances only with log
-    /// entries, so it can lag behind this clock. A read that finds a key whose expiry lies between the two sets
-    /// <see cref="SawExpiredKey"/>, and is run again after a new log entry has advanced cluster time.
+    /// The time against which a read checks for overdue keys: equal to <see cref="Clock"/>, or 0 to skip the check.
+    /// <see cref="Now"/> can lag behind the leader's clock, so a key may be overdue without having expired yet. A read
+    /// that finds such a key sets <see cref="SawExpiredKey"/>. It runs again, without the check, after a new log entry
+    /// has advanced <see cref="Now"/>.
     /// </summary>
     public long LeaderClock { get; set; }
 
@@ -122,12 +123,13 @@ internal sealed class Databases
     public long ChangedKeys { get; set; }
 
     /// <summary>
-    /// The long strings that the snapshot in progress has yet to write; null if no snapshot is in progress.
+    /// Copy-on-write views of the long strings that the snapshot in progress has yet to write; null if no snapshot is
+    /// in progress.
     /// </summary>
     public FrozenStrings? FrozenStrings { get; private set; }
 
     /// <summary>
-    /// The long strings that the digest in progress has yet to hash; null if no digest is in progress.
+    /// The same for the digest (the hash by which replicas compare their states); null if no digest is in progress.
     /// </summary>
     public FrozenStrings? FrozenDigestStrings { get; set; }
 
@@ -226,7 +228,8 @@ internal sealed class Databases
     public void MarkModified(Keyspace keyspace) => _modifiedKeyspaces.Add(keyspace);
 
     /// <summary>
-    /// Finishes applying a log entry: packs the values that it modified and updates the memory total.
+    /// Finishes applying a log entry: packs the small values that it modified back into their compact form, and updates
+    /// the memory total.
     /// </summary>
     public void EndEntry()
     {
@@ -297,7 +300,8 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Marks all watches dirty, because an installed snapshot skips entries whose changes this node never sees.
+    /// Marks all watches dirty. Called when a snapshot is installed, because this node cannot tell which keys the
+    /// skipped entries have changed.
     /// </summary>
     public void InvalidateWatches()
     {

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The 12-byte table entry of one key. The key's name and value are packed in a record of the
-/// <see cref="RecordArena"/>, or held in an <see cref="OutOfLineValue"/> (see <see cref="KeyTable"/>).
+/// The 12-byte table entry of one key. A small value is packed together with the key's name into a record, a slice of
+/// the large blocks of the <see cref="RecordArena"/>. A large or growing value is held in a separate
+/// <see cref="OutOfLineValue"/> (see <see cref="KeyTable"/>).
 /// </summary>
 internal struct KeyEntry
 {
@@ -19,11 +20,13 @@ internal struct KeyEntry
 
     private byte _accessHigh;
     private ushort _accessLow;
+
+    // A record's address, or the index of an out-of-line value with the top bit set.
     private uint _location;
 
     /// <summary>
-    /// The last access time in seconds, truncated to 24 bits, for OBJECT IDLETIME. It is local to this node and not
-    /// part of any digest.
+    /// The last access time in seconds, truncated to 24 bits, for OBJECT IDLETIME. It is local to this node and is
+    /// ignored when replicas compare their states.
     /// </summary>
     public int AccessSeconds
     {

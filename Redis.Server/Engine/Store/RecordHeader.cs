@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The encoding of a record's value.</summary>
+/// <summary>The encoding of the value in a record (a key's name and its small value, stored together).</summary>
 internal enum RecordKind
 {
     /// <summary>A key without a value (yet).</summary>
@@ -21,20 +21,23 @@ internal enum RecordKind
 }
 
 /// <summary>
-/// The 4-byte header of a record in a <see cref="RecordArena"/>. The key's name and the value follow it, and the whole
-/// record is padded to a multiple of eight bytes.
+/// The 4-byte header of a record: a key's name and its small value, stored together in a <see cref="RecordArena"/>. The
+/// name and the value follow the header, and the record is padded to whole units of eight bytes.
 /// </summary>
 internal readonly struct RecordHeader
 {
     public const int Size = 4;
 
     /// <summary>
-    /// The maximum length of a name or a value. For longer ones, the overhead of a heap object is negligible.
+    /// The maximum length of a name or a value (10 bits). Longer ones are stored as heap objects, whose overhead is
+    /// negligible at that size.
     /// </summary>
     public const int MaxBytes = 1023;
 
     public const int MaxUnits = (Size + MaxBytes + MaxBytes + RecordArena.Unit - 1) / RecordArena.Unit;
 
+    // Bits 0-3: kind; 4-11: tag; 12-21: value length; 22-31: name length. A free range has only the kind, and stores
+    // its size in units in bits 4-31.
     private const int TagShift = 4;
     private const int ValueShift = 12;
     private const int NameShift = 22;

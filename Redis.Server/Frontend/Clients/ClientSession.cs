@@ -38,8 +38,9 @@ internal sealed class ClientSession
     public AclUser User => Login.User;
 
     /// <summary>
-    /// Non-null if the client authenticated as a cluster node, with this node's raft.cluster-user and password. Such a
-    /// client may also send peer commands.
+    /// The user with which another node of the cluster authenticated on this connection (raft.cluster-user and its
+    /// password); null for an ordinary client. Such a connection may also send the commands that nodes use among
+    /// themselves.
     /// </summary>
     public AclUser? PeerUser { get; set; }
 
@@ -47,21 +48,24 @@ internal sealed class ClientSession
     public bool IsAuthenticated { get; set; }
 
     /// <summary>
-    /// The time, by the leader's clock, at which the client was admitted without a password; 0 if it was not. If the
-    /// cluster already required a password by then and this node had not yet applied that change, the client is
-    /// rejected later (<see cref="ReplicatedUsers.LocksOut"/>).
+    /// The time, by the leader's clock, at which the client was admitted without a password; 0 if it was not. A lagging
+    /// node may admit a client although the cluster already requires a password. Once the node has applied that change,
+    /// it uses this time to reject the client (<see cref="ReplicatedUsers.LocksOut"/>).
     /// </summary>
     public long AdmittedAt { get; set; }
 
     /// <summary>
-    /// The password rules of the client's last ACL SETUSER, mapped from their hashed form, which goes into the log, to
-    /// the text that the client sent. An error reply uses this to quote the original rule.
+    /// The password rules of the client's last ACL SETUSER. Passwords are hashed before they enter the log, so this
+    /// maps each hashed rule to the text that the client sent. An error reply can then quote the original rule.
     /// </summary>
     public Dictionary<string, string> OriginalAclRules { get; set; } = [];
 
     public bool IsExemptFromEviction { get; set; }
 
-    /// <summary>The role last reported to the client; null if the client never asked. Apply thread only.</summary>
+    /// <summary>
+    /// The role (master or replica) last reported to the client, and the kind of query that asked for it; null if the
+    /// client never asked. The client is disconnected when that answer becomes wrong. Apply thread only.
+    /// </summary>
     public (RoleQuery Query, bool IsMaster)? ReportedRole { get; set; }
 
     /// <summary>Whether the client has learned the nodes' roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
@@ -71,10 +75,12 @@ internal sealed class ClientSession
     public bool IsStackExchange =>
         _hasStackExchangeHandshake || LibraryName.StartsWith("SE.Redis", StringComparison.Ordinal);
 
-    /// <summary>The module's port that the client connected to; null for the node's own ports.</summary>
+    /// <summary>
+    /// The extra port of a module, such as Sentinel's, to which the client connected; null for the regular ports.
+    /// </summary>
     public IModulePort? ModulePort { get; init; }
 
-    /// <summary>What modules keep for this connection. Apply thread only.</summary>
+    /// <summary>The state that modules attach to this connection. Apply thread only.</summary>
     public AttachedParts<ClientSession> Parts => field ??= new AttachedParts<ClientSession>(this);
 
     /// <summary>Whether the client connected over the Unix socket.</summary>
@@ -86,8 +92,8 @@ internal sealed class ClientSession
     /// </summary>
     public void OnInfo(HashSet<string> sections)
     {
-        bool isSingle = sections.Count == 1 && Name.Length > 0;
-        _hasStackExchangeHandshake |= _lastInfoWasReplication && isSingle && sections.Contains("server");
-        _lastInfoWasReplication = isSingle && sections.Contains("replication");
+        bool mayBeHandshake = sections.Count == 1 && Name.Length > 0;
+        _hasStackExchangeHandshake |= _lastInfoWasReplication && mayBeHandshake && sections.Contains("server");
+        _lastInfoWasReplication = mayBeHandshake && sections.Contains("replication");
     }
 }

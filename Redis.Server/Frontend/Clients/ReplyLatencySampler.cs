@@ -3,8 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Samples the latency from a request's arrival to its reply, which unlike command times includes replication. Only a
-/// few requests per second are measured, so the others cost nothing. Thread-safe.
+/// Samples the latency from a request's arrival to its reply, for monitoring. Unlike a command's execution time, this
+/// includes replication. A timer calls <see cref="RequestSample"/> a few times per second, and only the next request is
+/// measured, so the other requests cost nothing. Thread-safe.
 /// </summary>
 internal sealed class ReplyLatencySampler
 {
@@ -40,7 +41,7 @@ internal sealed class ReplyLatencySampler
     }
 
     /// <summary>The p50 and p99 latency in microseconds; zeros if there are no samples.</summary>
-    public (long Median, long Slow) Percentiles()
+    public (long P50, long P99) Percentiles()
     {
         lock (_lock)
         {

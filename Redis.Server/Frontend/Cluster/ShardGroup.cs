@@ -4,7 +4,7 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A group's role for a slot. The numbers are RedisRaft's, and are stored in the log and in snapshots.
+/// A shard group's role for a hash slot. The numbers are RedisRaft's, and are stored in the log and in snapshots.
 /// </summary>
 internal enum SlotRole : byte
 {
@@ -39,13 +39,14 @@ internal readonly record struct SlotRange(int First, int Last, SlotRole Role, lo
     /// <summary>Appends a slot, and extends the last range if the slot continues it.</summary>
     public static void Add(List<SlotRange> ranges, int slot, SlotRole role, long session)
     {
-        SlotRange alone = new(slot, slot, role, session);
-        if (ranges is [.., var last] && last with { First = slot, Last = slot } == alone && last.Last == slot - 1)
+        SlotRange single = new(slot, slot, role, session);
+        if (ranges is [.., var last] && last with { First = slot, Last = slot } == single && last.Last == slot - 1)
             ranges[^1] = last with { Last = slot };
         else
-            ranges.Add(alone);
+            ranges.Add(single);
     }
 
+    /// <summary>Sorts the ranges, drops their sessions, and merges adjacent ranges of the same role.</summary>
     private static List<SlotRange> Joined(IReadOnlyList<SlotRange> ranges)
     {
         List<SlotRange> joined = [];
@@ -59,7 +60,7 @@ internal readonly record struct SlotRange(int First, int Last, SlotRole Role, lo
     }
 }
 
-/// <summary>A node of a group. Its id has 40 characters: the group's id and the node's.</summary>
+/// <summary>A node of a group. Its id has 40 characters: the group's id (32) followed by the node's id (8).</summary>
 internal readonly record struct ShardNode(string Id, string Address);
 
 /// <summary>One of the Raft clusters that share the hash slots.</summary>
@@ -74,8 +75,8 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
     public const int NodeIdLength = 40;
 
     /// <summary>
-    /// The version of the node list: a counter (in release 0.2.0 a timestamp) and the index of the entry that recorded
-    /// it. It is the default value if an operator supplied the list.
+    /// The version of the node list. Its Term field holds a counter (in release 0.2.0 a timestamp), and its Index field
+    /// the index of the log entry that recorded the list. Both are 0 if an operator supplied the list.
     /// </summary>
     public EntryId Version { get; init; }
 
@@ -114,11 +115,12 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
     public bool ServesSlots => Ranges.Any(range => range.Role != SlotRole.Importing);
 
     /// <summary>
-    /// Whether the group has a slot that is not migrating. Without one, it may have been emptied without knowing it,
-    /// because a migration is ended by its target.
+    /// Whether the group is the only owner of at least one slot. If all its slots are migrating, the group may already
+    /// have lost them without knowing it, because the target group is the one that ends a migration.
     /// </summary>
     public bool HasStableSlots => Ranges.Any(range => range.Role == SlotRole.Stable);
 
+    /// <summary>The range that has this slot in this role; the default value if there is none.</summary>
     public SlotRange RangeOf(int slot, SlotRole role) =>
         Ranges.FirstOrDefault(range => range.Role == role && range.Includes(slot));
 

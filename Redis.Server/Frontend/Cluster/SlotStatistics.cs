@@ -6,6 +6,7 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class SlotStatistics
 {
+    // The index of the first argument after "CLUSTER SLOT-STATS".
     private const int FirstArgument = 2;
 
     public static void Reply(IEnumerable<SlotRange> own, SlotIndex keys, CommandArgs args, RespWriter reply)
@@ -48,6 +49,7 @@ internal static class SlotStatistics
                 return;
             }
 
+            // LIMIT and ASC/DESC may each be given only once.
             if (isLimit ? limit > 0 : hasOrder)
             {
                 reply.Error("ERR Multiple filters of the same type are disallowed."u8);
@@ -65,11 +67,13 @@ internal static class SlotStatistics
         }
 
         IEnumerable<(int Number, int Keys)> slots = Count(own, keys);
-        slots = isAscending ? slots.OrderBy(static slot => slot.Keys) : slots.OrderByDescending(static slot => slot.Keys);
+        slots = isAscending
+            ? slots.OrderBy(static slot => slot.Keys)
+            : slots.OrderByDescending(static slot => slot.Keys);
         Write([.. slots.Take(limit > 0 ? (int)limit : KeySlot.Count)], reply);
     }
 
-    /// <summary>Counts the keys of each slot of this group, in slot order.</summary>
+    /// <summary>Counts the keys of each slot that this node's shard group owns, in slot order.</summary>
     private static IEnumerable<(int Number, int Keys)> Count(IEnumerable<SlotRange> own, SlotIndex keys) =>
         own.SelectMany(static range => Enumerable.Range(range.First, range.Last - range.First + 1))
             .Select(slot => (slot, keys.CountOf(slot)));

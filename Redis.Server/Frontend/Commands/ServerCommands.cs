@@ -50,6 +50,8 @@ internal static class ServerCommands
         HashSet<string> sections = SectionsIn(args);
         ClientSession session = client.Session;
         session.OnInfo(sections);
+        // A follower may present itself as a master, because client libraries send no writes to a replica. They decide
+        // that from INFO replication, so this answer is recorded, and the client is disconnected if it becomes wrong.
         ReportedRole role = client.Services.Role;
         bool isFollower = sections.Contains("replication")
             ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);
@@ -69,7 +71,7 @@ internal static class ServerCommands
 
     /// <summary>
     /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Every acknowledged write is in the log, so SAVE only speeds up the
-    /// next start. NOW skips the leadership transfer.
+    /// next start. NOW skips the leadership transfer. Returns true if the reply has been written.
     /// </summary>
     private static bool Shutdown(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -111,6 +113,10 @@ internal static class ServerCommands
         return false; // on success the connection closes without a reply
     }
 
+    /// <summary>
+    /// Takes a snapshot if SAVE was given, and then shuts down. If the snapshot fails (TakeAsync returns a reason),
+    /// replies with an error instead, unless FORCE was given.
+    /// </summary>
     private static async Task EndAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
     {
         ClientServices services = client.Services;
@@ -129,6 +135,7 @@ internal static class ServerCommands
     private static void Role(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         ClientServices services = client.Services;
+        // A module's port, such as Sentinel's, reports its own role.
         if (client.Session.ModulePort is { } port)
             port.WriteRole(reply);
         else

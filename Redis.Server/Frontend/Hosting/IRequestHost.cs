@@ -19,6 +19,9 @@ internal interface IRequestHost
     /// </summary>
     long ReadTime();
 
-    /// <summary>Lifts the limit on committed entries that wait to be applied, or restores it.</summary>
+    /// <summary>
+    /// Raft hands the apply thread only a limited amount of committed entries at a time. True removes that limit, for
+    /// when the apply thread has to find an entry far ahead in its queue. False restores it.
+    /// </summary>
     void LiftUnappliedLimit(bool isLifted);
 }

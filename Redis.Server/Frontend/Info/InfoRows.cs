@@ -3,9 +3,9 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Fields that modules add to INFO. A module registers a writer for a named place, and the built-in sections call
-/// <see cref="Write"/> when they reach that place, which keeps Redis's order of fields. All writers must be added
-/// before the node starts.
+/// The fields that optional modules add to INFO. A module registers a writer for a named insertion point, such as
+/// "stats.sync". The code that builds INFO calls <see cref="Write"/> at each insertion point, so the fields appear in
+/// Redis's order. All writers must be added before the node starts.
 /// </summary>
 internal sealed class InfoRows
 {

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Logs connections that this node has refused and that may come from other nodes. Nodes retry constantly, so each peer
-/// is logged at most once a minute. Thread-safe.
+/// Logs refused connections that may have come from other nodes of the cluster. Nodes retry constantly, so each peer is
+/// logged at most once a minute; <c>ticks</c> is a monotonic clock in milliseconds. Thread-safe.
 /// </summary>
 internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, ILogger logger)
 {

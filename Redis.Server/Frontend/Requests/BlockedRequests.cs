@@ -16,13 +16,14 @@ internal interface IWaiterReconciler
     void ReconcileSoon();
 
     /// <summary>Called when a command has blocked and no client of this node waits for it.</summary>
-    /// <param name="session">The session of the node that proposed it.</param>
+    /// <param name="session">Identifies the run of the node process that proposed the command.</param>
     void OnWaiterWithoutClient(long session);
 }
 
 /// <summary>
-/// Connects this node's <see cref="RequestState.Blocked"/> requests, such as BLPOP, with their waiters in the
-/// replicated state, each of which is identified by the log entry of its command. Apply thread only.
+/// Connects this node's clients that are blocked in a command such as BLPOP with their waiters in the replicated state,
+/// and delivers the reply when a waiter is served. A waiter is identified by the log entry of its command. A
+/// <see cref="RequestStream"/> is one client's queue of unanswered requests. Apply thread only.
 /// </summary>
 internal sealed class BlockedRequests : IWaiterReplies
 {
@@ -36,6 +37,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     // A waiter is served in the middle of another client's entry, so it cannot use the engine's reply writer, which
     // holds that client's reply.
     private readonly RespWriter _reply;
+
+    // The client whose reply is being written, between Begin and End.
     private RequestStream? _served;
 
     public BlockedRequests(
@@ -63,6 +66,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Registers a client's oldest unanswered request, which blocked when its entry was applied.</summary>
     public void Add(EntryPosition entry, RequestStream stream, ClientRequest request, ReadOnlyMemory<byte> payload)
     {
+        // With sharding, keep the request, so that it can be redirected if its key moves to another shard group.
         request.MarkBlocked(_context.Slots is null ? default : payload.ToArray());
         _streams[entry] = stream;
         stream.BlockedEntry = entry;
@@ -78,6 +82,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (!_streams.TryGetValue(waiter, out RequestStream? stream))
             return UnblockReason.Disconnected;
 
+        // A connected client keeps waiting, unless CLIENT UNBLOCK was called for its oldest unanswered request.
         if (!stream.IsGone)
             return stream.RequestedUnblock.Number == stream.LastAnswered + 1 ? stream.RequestedUnblock.Reason : null;
 
@@ -86,8 +91,9 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>
-    /// Ends a client's blocking command; false if it has none. CLIENT UNBLOCK also ends a command whose entry is not
-    /// applied yet. A disconnect does not: the command still runs, and its waiter is removed if it blocks.
+    /// Ends a client's blocking command, because of CLIENT UNBLOCK or a disconnect. Returns false if there is no
+    /// command to end. The two differ if the command's entry is not applied yet: CLIENT UNBLOCK ends that command too,
+    /// but after a disconnect it still runs, and its waiter is removed if it blocks.
     /// </summary>
     public bool Unblock(RequestStream stream, UnblockReason reason)
     {
@@ -114,6 +120,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         }
     }
 
+    /// <summary>Returns the writer for a waiter's reply. It is muted if the client is not connected here.</summary>
     public RespWriter Begin(EntryPosition waiter)
     {
         RequestStream? stream = _served = _streams.GetValueOrDefault(waiter);
@@ -124,6 +131,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         return _reply;
     }
 
+    /// <summary>Sends the reply that was written since <see cref="Begin"/>.</summary>
     public void End(EntryPosition waiter)
     {
         if (_streams.Remove(waiter, out RequestStream? stream))
@@ -136,18 +144,24 @@ internal sealed class BlockedRequests : IWaiterReplies
         OnStillBlocked();
     }
 
+    /// <summary>Ends an attempt to serve a waiter without sending a reply.</summary>
     public void OnStillBlocked()
     {
         _served = null;
         _context.Invalidations.WokenClient = null;
     }
 
+    /// <summary>Logs that a waiter was rejected because its user has lost the permission.</summary>
     public void OnRefused(BlockedClient waiter)
     {
         if (_streams.TryGetValue(waiter.Id, out RequestStream? stream))
             _rights.LogDenial(stream, waiter);
     }
 
+    /// <summary>
+    /// Called when the leader has removed a waiter because it presumed the client's node dead. If the client is still
+    /// waiting here, its command is proposed again.
+    /// </summary>
     public void OnInterrupted(BlockedClient waiter)
     {
         if (!_streams.TryGetValue(waiter.Id, out RequestStream? stream))
@@ -169,6 +183,10 @@ internal sealed class BlockedRequests : IWaiterReplies
         End(waiter.Id);
     }
 
+    /// <summary>
+    /// Called after a snapshot was installed. A waiter that the snapshot lacks was served meanwhile, and its reply is
+    /// lost.
+    /// </summary>
     public void OnStateReplaced()
     {
         BlockedClients waiters = _context.Databases.Blocked;
@@ -179,6 +197,9 @@ internal sealed class BlockedRequests : IWaiterReplies
             Reconciler?.ReconcileSoon();
     }
 
+    /// <summary>
+    /// Called after an election: no waiter is served until its node confirms that the client still waits.
+    /// </summary>
     public void OnSuspended() => Reconciler?.ReconcileSoon();
 
     private void Answer(RequestStream stream, ClientRequest request)
@@ -191,7 +212,9 @@ internal sealed class BlockedRequests : IWaiterReplies
         _loop.Add(Work.Advance(stream));
     }
 
-    /// <summary>Proposes a command again whose waiter was removed because the leader took this node for dead.</summary>
+    /// <summary>
+    /// Proposes a blocking command again, after the leader presumed this node dead and removed its waiter.
+    /// </summary>
     /// <remarks>
     /// This process may have been suspended, and the client may have disconnected meanwhile. A read barrier comes
     /// first, which gives the network thread time to notice the disconnect. Otherwise the command could pop an element

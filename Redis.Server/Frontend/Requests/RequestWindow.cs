@@ -1,26 +1,27 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Limits how many requests of one client are in flight. They run before later requests of other clients, so the limit
-/// adapts to their cost: a thousand GETs are quick, a thousand KEYS are not. It also bounds the memory of their
-/// replies.
+/// Limits how many requests of one client are in flight. Other clients have to wait until those requests have run, so
+/// the limit adapts to their cost: a thousand GETs are quick, a thousand KEYS are not. The limit also bounds the memory
+/// of their replies.
 /// </summary>
 internal struct RequestWindow
 {
     /// <summary>The size for a new connection.</summary>
     public const int InitialSize = 128;
 
-    // MaxSize plus one batch fits into a request ring of 8192 slots.
+    // MaxSize + MaxBatch must fit into the connection's ring buffer of 8192 requests.
     private const int MaxSize = 7 * 1024;
     private const int MaxBatch = 1024;
     private const int MinSize = 4;
 
-    // The target size of one window's replies. It stays well below the limit of unsent bytes, because replies to writes
-    // cannot be held back and add to whatever the client has not read yet.
+    // The target size of one window's replies. A write cannot be delayed until the client reads, so its reply is added
+    // to any bytes still unsent. The target therefore stays well below the limit on unsent bytes.
     private const double TargetBytes = Responder.MaxUnsentBytes / 4;
 
     private static readonly double TargetNanoseconds = TimeSpan.FromMilliseconds(50).TotalNanoseconds;
 
+    // The connection's totals at the previous OnDrained call.
     private long _requests;
     private long _nanoseconds;
     private long _bytes;
@@ -41,9 +42,10 @@ internal struct RequestWindow
     /// <param name="bytes">The length of their replies.</param>
     public void OnDrained(long requests, long nanoseconds, long bytes)
     {
-        double share = Math.Min(TargetNanoseconds / Math.Max(1, nanoseconds - _nanoseconds),
+        // The factor by which the requests since the previous call could grow (or must shrink) to meet both targets.
+        double scale = Math.Min(TargetNanoseconds / Math.Max(1, nanoseconds - _nanoseconds),
             TargetBytes / Math.Max(1, bytes - _bytes));
-        double target = (requests - _requests) * share;
+        double target = (requests - _requests) * scale;
         (_requests, _nanoseconds, _bytes) = (requests, nanoseconds, bytes);
         Size = (int)Math.Clamp(target, MinSize, Math.Min(4 * Size, MaxSize));
     }

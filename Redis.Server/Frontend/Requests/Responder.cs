@@ -3,18 +3,30 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Answers each client's requests in their order, and sends all replies of a batch with one flush per client. Every
-/// request ends in <see cref="Finish"/>. Apply thread only.
+/// Answers each client's requests in the order of their arrival. The replies that one batch of the apply loop produces
+/// are sent with one flush per client. Every request ends in <see cref="Finish"/>. Apply thread only.
 /// </summary>
+/// <remarks>
+/// A <see cref="RequestStream"/> is one client's queue of unanswered requests, and its head is the oldest request. A
+/// request is a write (answered when its log entry is applied), a read (answered once its read index is confirmed), or
+/// a local command, which concerns only this node. A request that was relayed to another shard group waits for that
+/// group's reply. To save a thread switch, a network thread may act as the apply thread for quick requests ("inline").
+/// </remarks>
 internal sealed class Responder
 {
-    /// <summary>Backpressure: a client with more unsent bytes is not read from, and its reads do not run.</summary>
+    /// <summary>
+    /// Backpressure: while a client has more unsent reply bytes than this, its socket is not read and its read commands
+    /// do not run.
+    /// </summary>
     public const int MaxUnsentBytes = 32 * 1024 * 1024;
 
     /// <summary>A longer reply takes a millisecond or more, so it is not written on a network thread.</summary>
     public const int MaxInlineReply = 1024 * 1024;
 
+    // The delay of TryDelayNewPassword, which covers the rounding error of the clock estimate.
     private static readonly TimeSpan ClockResolution = TimeSpan.FromMilliseconds(3);
+
+    // The error for a relayed request whose shard group has not replied.
     private static readonly byte[] NoReplyFromGroup = [(byte)'-', .. Errors.NoReplyFromLeader, .. "\r\n"u8];
 
     private readonly IApplyLoop _loop;
@@ -46,13 +58,14 @@ internal sealed class Responder
     public RequestStream? Running { get; private set; }
 
     /// <summary>
-    /// A stream whose next request is too slow to run inline on a network thread. The apply loop's dedicated thread
-    /// takes over, and serves this stream first.
+    /// A client whose next request is too slow to run inline on a network thread. The apply loop's dedicated thread
+    /// takes over, and serves this client first.
     /// </summary>
     public RequestStream? Unfinished { get; set; }
 
     /// <summary>
-    /// Creates a writer for output that is produced while the engine's own writer holds another reply.
+    /// Creates a writer for output that is produced while the main reply writer (the command context's) holds another
+    /// reply.
     /// </summary>
     public RespWriter CreateWriter(bool canBeDropped) =>
         new() { UsesBlocks = true, CanBeDropped = canBeDropped, ErrorWritten = _reply.ErrorWritten };
@@ -62,6 +75,7 @@ internal sealed class Responder
     /// <param name="isInline">Whether this is a network thread, which must not run slow commands.</param>
     public void Advance(RequestStream stream, bool isInline)
     {
+        // Consecutive reads share one reading of the clock. Make the next read take a new one.
         _reads.EndRun();
         while (stream.Head is { } request && TryAnswer(stream, request, isInline))
         {
@@ -69,13 +83,13 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// Answers the requests before a write whose entry is about to be applied, and returns the write. Those reads may
-    /// use the state just before the entry even without a confirmed read index, because the entry was committed after
-    /// they arrived.
+    /// Called just before the log entry of a client's write is applied. Answers the client's earlier requests, and
+    /// returns the write. Earlier reads need no confirmed read index here: the entry was committed after they arrived,
+    /// so the state just before the entry is recent enough.
     /// </summary>
     /// <param name="stream">The client.</param>
-    /// <param name="number">The write's number.</param>
-    /// <param name="time">The entry's time.</param>
+    /// <param name="number">The write's sequence number in the stream.</param>
+    /// <param name="time">The entry's timestamp.</param>
     public ClientRequest AdvanceTo(RequestStream stream, long number, long time)
     {
         ClientRequest write = stream[number];
@@ -97,7 +111,7 @@ internal sealed class Responder
         return write;
     }
 
-    /// <summary>Writes the reply to a <see cref="RequestState.Deferred"/> request.</summary>
+    /// <summary>Writes the reply to a request that has already run and deferred its reply.</summary>
     public void Complete(RequestStream stream, Action<RespWriter> write)
     {
         if (stream.Head is { State: RequestState.Deferred } request)
@@ -109,7 +123,10 @@ internal sealed class Responder
         }
     }
 
-    /// <summary>Prepares the engine's reply writer for the request at the head of a stream, or mutes it.</summary>
+    /// <summary>
+    /// Prepares the main reply writer for a client's oldest request. The writer is muted if there is no client, or if
+    /// the client wants no reply.
+    /// </summary>
     public void BeginReply(RequestStream? stream)
     {
         EndRequest(); // the previous request may be waiting without a reply
@@ -131,6 +148,7 @@ internal sealed class Responder
     /// <summary>Queues the reply to the request at the head of a stream, and frees its slot.</summary>
     public void Finish(RequestStream stream, ClientRequest request, RespWriter reply)
     {
+        // A reply that grew too long was dropped. Disconnect the client.
         if (reply.IsDropped)
             stream.Client.CutOff(reply.IsOutOfMemory);
         else if (reply.Length > 0)
@@ -156,18 +174,19 @@ internal sealed class Responder
             && _host.Router?.TryRedirect(stream, refusal, payload) == true;
 
     /// <summary>
-    /// Delays the reply briefly if the write has just given the default user a password; otherwise returns false.
+    /// If the write has just given the default user a password, delays its reply briefly and returns true.
     /// </summary>
     /// <remarks>
-    /// Connections that were opened before the password was set stay authenticated. A lagging node decides which those
-    /// are from its estimate of the leader's clock (<see cref="ReplicatedUsers.LocksOut"/>), which can be slightly
-    /// early because of rounding. Without the delay, a connection opened right after the reply could count as an
-    /// earlier one, and need no password.
+    /// Connections that were opened before the password was set stay authenticated. A lagging node tells old
+    /// connections from new ones by its estimate of the leader's clock (<see cref="ReplicatedUsers.LocksOut"/>).
+    /// Rounding can make that estimate slightly early. Without the delay, a connection opened right after the reply
+    /// could count as old, and need no password.
     /// </remarks>
     public bool TryDelayNewPassword(RequestStream stream, ClientRequest write, long entryTime)
     {
-        // Only EXEC (which has no Command) and ACL SETUSER can set a password. Deferring their reply is safe, because
-        // the connection submits no further request until they are answered.
+        // Only EXEC (whose Command is null) and ACL SETUSER can set a password. Deferring their reply is safe, because
+        // the connection submits no further request until they are answered. LockedAt is the timestamp of the entry
+        // that set the password.
         bool mayChangeUsers = write.Command is null ? !stream.Client.IsProxied
             : write.Command.Form?.ClientCommand == AclCommands.SetUser;
         if (!mayChangeUsers || _context.Users.LockedAt != entryTime)
@@ -245,13 +264,14 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// Whether a reply is too slow to write on a network thread: it is large, or it belongs to a relayed transaction
-    /// whose local commands have yet to run.
+    /// Whether a reply is too slow to write on a network thread: it is large, or it answers a relayed transaction
+    /// (Command is null) whose local commands have yet to run.
     /// </summary>
     private static bool IsSlowToWrite(RequestStream stream, ClientRequest request) =>
         request.Reply.Length > MaxInlineReply
             || (request is { WasRelayed: true, Command: null } && stream.LocalCommands is not null);
 
+    /// <summary>Runs a local command. Returns false if the command has deferred its reply.</summary>
     private bool TryRunLocal(RequestStream stream, ClientRequest request)
     {
         request.Assert(request is { Kind: RequestKind.Local, State: RequestState.Ready }, "it cannot run now");
@@ -266,6 +286,7 @@ internal sealed class Responder
         return true;
     }
 
+    /// <summary>Sends the reply that is already stored in the request.</summary>
     private void AnswerResolved(RequestStream stream, ClientRequest request)
     {
         BeginReply(stream);
@@ -279,8 +300,9 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// Whether the client has to read its replies before more are produced; its stream then resumes by itself. Writes
-    /// cannot be held back like this, so client-output-buffer-limit bounds their replies.
+    /// Whether the client has too many unsent replies for another request to run. If so, arranges for its requests to
+    /// resume once the output has drained. Writes cannot be held back like this, so client-output-buffer-limit bounds
+    /// their replies.
     /// </summary>
     private bool IsBackedUp(RequestStream stream)
     {
@@ -310,7 +332,10 @@ internal sealed class Responder
         _loop.Signal();
     }
 
-    /// <summary>Sends the push messages that the running request has caused, after its reply as in Redis 7.2.</summary>
+    /// <summary>
+    /// Ends the running request, and sends the push messages that it has caused. They follow its reply, as in Redis
+    /// 7.2.
+    /// </summary>
     private void EndRequest()
     {
         if (Running is not { } stream)

@@ -3,14 +3,19 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Starts subscriptions after a read barrier. A node that lags, or replays its log after a start, would otherwise
-/// deliver messages that were published before the subscription. During an election a client waits for up to
+/// Delays each pub/sub subscription until a read barrier has passed, that is, until this node has applied everything
+/// that was committed when the client subscribed. Messages are log entries, so a lagging node would otherwise deliver
+/// messages that were published before the subscription. During an election a client waits for up to
 /// raft.proxy-response-timeout. Apply thread only, unless stated otherwise.
 /// </summary>
 internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus consensus, Func<TimeSpan> timeout)
 {
+    // The subscriptions that wait for the next barrier to be requested.
     private readonly List<PendingSubscription> _waiting = [];
+
+    // The subscriptions that the barrier in flight covers.
     private readonly List<PendingSubscription> _inBarrier = [];
+
     private volatile bool _isAnyWaiting;
 
     /// <summary>Calls <paramref name="subscribe"/>, which writes the reply, when the subscription can begin.</summary>
@@ -38,7 +43,7 @@ internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus conse
         }
     }
 
-    /// <summary>Clients that arrive while a barrier is in flight share the next one.</summary>
+    /// <summary>Starts a barrier for all waiting subscriptions, unless a barrier is already in flight.</summary>
     private void RequestBarrier()
     {
         if (_inBarrier.Count == 0 && _waiting.Count > 0 && consensus.ReadBarrier(OnBarrierPassed))
@@ -53,7 +58,7 @@ internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus conse
     private void OnBarrierPassed(bool isCaughtUp)
     {
         if (isCaughtUp)
-            _inBarrier.ForEach(start => applyLoop.Complete(start.Client.Requests, start.Subscribe));
+            _inBarrier.ForEach(pending => applyLoop.Complete(pending.Client.Requests, pending.Subscribe));
         else
             _waiting.InsertRange(0, _inBarrier); // there is no leader; the next periodic call retries
 
@@ -62,6 +67,10 @@ internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus conse
             RequestBarrier();
     }
 
+    /// <summary>
+    /// Ends a subscription request whose client has left (no reply) or has timed out (an error). Returns whether it
+    /// did.
+    /// </summary>
     private bool TryFail(PendingSubscription start)
     {
         if (!start.Client.Requests.HasInputEnded && Platform.TickCount < start.Deadline)

@@ -5,17 +5,21 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The internal command that replaces CLIENT UNBLOCK when the client to unblock is blocked in the replicated state.
-/// Because it is a log entry, it takes effect before the later commands of the caller's pipeline or transaction, and
-/// its reply says reliably whether the client was unblocked. Clients cannot call it.
+/// RAFT.UNBLOCK, the internal command to which CLIENT UNBLOCK is rewritten. Blocked commands such as BLPOP are part of
+/// the replicated state, so ending one takes a log entry. As an entry, it also takes effect before the later commands
+/// of the caller's pipeline or transaction, and its reply says reliably whether the client was unblocked. Clients
+/// cannot call it directly.
 /// </summary>
 internal static class UnblockEntry
 {
     private static readonly byte[] Name = "raft.unblock"u8.ToArray();
 
-    // The arguments are the term and index of the blocked entry, and then those of CLIENT UNBLOCK.
+    // The arguments are the term and index of the blocked command's log entry, and then those of CLIENT UNBLOCK.
     private const int FirstClientArgument = 3;
 
+    /// <summary>
+    /// The command table's row. Its Form makes the statistics and the slow log show the command as CLIENT UNBLOCK.
+    /// </summary>
     public static Command Row { get; } = new("raft.unblock", -FirstClientArgument - 1,
         CommandFlags.Write | CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Fast, AclCategories.None, Run)
     {
@@ -23,8 +27,8 @@ internal static class UnblockEntry
     };
 
     /// <summary>
-    /// The request that replaces CLIENT UNBLOCK, or null if no replacement applies, for example because the client to
-    /// unblock has no command that can block.
+    /// Rewrites CLIENT UNBLOCK id [TIMEOUT|ERROR] to a RAFT.UNBLOCK request. Returns null if the arguments are invalid,
+    /// if the target client has no blocking command in flight, or if this node can neither append nor forward a write.
     /// </summary>
     public static byte[]? Rewrite(ClientServices services, CommandArgs args)
     {
@@ -37,8 +41,8 @@ internal static class UnblockEntry
     }
 
     /// <summary>
-    /// Rewrites the CLIENT UNBLOCK calls in a transaction. Permissions need no check here: the caller has already
-    /// replaced the commands that the client is no longer allowed to run.
+    /// Rewrites the CLIENT UNBLOCK calls in a transaction. Permissions need no check here: any command that the client
+    /// may no longer run has already been replaced in the queue.
     /// </summary>
     public static void RewriteQueued(ClientServices services, TransactionQueue queue)
     {

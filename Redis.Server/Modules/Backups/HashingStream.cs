@@ -3,8 +3,8 @@ using System.Security.Cryptography;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Computes the SHA-256 of the bytes that pass through it. Unlike CryptoStream it never reads ahead. It leaves the
-/// inner stream open.
+/// Computes the SHA-256 of the bytes that are read or written through it. Unlike CryptoStream it never reads ahead. It
+/// leaves the inner stream open.
 /// </summary>
 internal sealed class HashingStream(Stream inner) : Stream
 {

@@ -5,8 +5,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Implements backup-every. When a backup is due, one node takes it on a low-priority thread; <see cref="BackupTimes"/>
-/// decides which.
+/// Implements the backup-every option. When a backup is due, each node tries to acquire a lease in the replicated state
+/// (<see cref="BackupTimes"/>). The node that gets it takes the backup on a low-priority thread.
 /// </summary>
 internal sealed partial class ScheduledBackups(ClientServices services, ILogger logger) : IDisposable
 {
@@ -36,8 +36,8 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     }
 
     /// <summary>
-    /// Cancels a backup in progress. The storage program must not outlive this process, because it would store the
-    /// truncated input as a backup.
+    /// Cancels a backup in progress, and waits for it to stop. The backup may be piped into an external program that
+    /// stores it. If that program outlived this process, it would store the truncated input as a backup.
     /// </summary>
     public void Dispose()
     {
@@ -57,7 +57,10 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         }
     }
 
-    /// <summary>Whether the thread must continue. If not, the next change of options may start a new thread.</summary>
+    /// <summary>
+    /// Whether backups are still enabled. If the option was turned off, clears the thread field, so that a new thread
+    /// starts when it is turned on again.
+    /// </summary>
     private bool ShouldContinue()
     {
         lock (_lock)
@@ -100,6 +103,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         {
             NodeAccess access = Access();
             IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(access, [Options.AdvertisedAddress]);
+            // The first shard group keeps the lease for the whole cluster.
             using LeaderLink leader = new(access, groups[0].Addresses);
             if (!TryAcquireLease(leader))
                 return "";
@@ -131,6 +135,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
         return new NodeAccess(user, password, Options.PeersUseTls ? TlsSettings.Load(Options).ClientTo : null);
     }
 
+    /// <summary>Acquires or renews the backup lease. Returns false if the leader does not grant it.</summary>
     private bool TryAcquireLease(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
         services.Host.Group.NameOf(services.Host.Self.NodeId), ((long)Interval.TotalMilliseconds).ToString()) switch
     {

@@ -4,12 +4,13 @@ using Raft.Core;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>
-/// RAFT.DEBUG NODECFG id -voting|+voting: demotes a voter, or lets it be promoted again. RedisRaft changes only the
-/// local node. Here it is a replicated membership change, because nodes that disagree about the majority could elect
-/// two leaders.
+/// RAFT.DEBUG NODECFG id -voting|+voting: demotes a voter, or lets it be promoted again. In RedisRaft this command
+/// changes only the local node's view. Here it is a replicated membership change, because nodes that disagree about the
+/// majority could elect two leaders.
 /// </summary>
 internal static class RaftVoteCommands
 {
+    /// <summary>Runs the command. Returns true if the reply is written, and false if it follows later.</summary>
     public static bool Configure(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         ClientServices services = client.Services;

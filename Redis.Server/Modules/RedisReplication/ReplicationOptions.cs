@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>The options for Redis replication, both from an external master and to plain Redis replicas.</summary>
+/// <summary>
+/// The options for Redis's own replication protocol (not Raft). The cluster can follow an external Redis master, and
+/// ordinary Redis servers can follow the cluster as replicas.
+/// </summary>
 internal sealed class ReplicationOptions(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
@@ -10,6 +13,7 @@ internal sealed class ReplicationOptions(OptionTable table)
             "User to log in as at the Redis that the cluster follows; empty: the default user.")
         { ValkeyName = "primaryuser" });
 
+    /// <summary>The user for logging in at the external master.</summary>
     public string User => _user.Value;
 
     private readonly TextOption _password = table.Add(new TextOption(
@@ -27,6 +31,7 @@ internal sealed class ReplicationOptions(OptionTable table)
         "repl-timeout", 60, 1, int.MaxValue, "s", None,
         "Silence after which the connection to it, or to a replica, is given up."));
 
+    /// <summary>How long the external master or a replica may be silent before its connection is closed.</summary>
     public TimeSpan Timeout => TimeSpan.FromSeconds(_timeout.Value);
 
     private readonly MemoryOption _backlogSize = table.Add(new MemoryOption(
@@ -36,11 +41,16 @@ internal sealed class ReplicationOptions(OptionTable table)
         Floor = 16 << 10,
     });
 
+    /// <summary>The bytes of the replication stream that are kept for partial resynchronization of replicas.</summary>
     public long BacklogSize => _backlogSize.Value;
 
     private readonly YesNoOption _rdbIncludesFieldExpiries = table.Add(new YesNoOption(
         "rdb-field-times", true, OptionFlags.NotInRedis,
         "Let files of redis-cli --rdb say when hash fields expire. Where some do, only Redis 7.4 and later loads them."));
 
+    /// <summary>
+    /// Whether RDB files for redis-cli --rdb include the TTLs of hash fields. A file with such TTLs needs Redis 7.4 or
+    /// later.
+    /// </summary>
     public bool RdbIncludesFieldExpiries => _rdbIncludesFieldExpiries.Value;
 }

@@ -1,5 +1,9 @@
 namespace Redis.Server.Modules.Sentinel;
 
+/// <summary>
+/// Declares the options of the Sentinel module, which lets Sentinel-aware clients find the leader. They are listed
+/// before "dir" in the option table.
+/// </summary>
 internal sealed class SentinelOptions(OptionTable table)
 {
     private readonly IntegerOption _port = table.BeginBefore("dir", OptionSection.Network).Add(new IntegerOption(

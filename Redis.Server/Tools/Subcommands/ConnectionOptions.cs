@@ -5,6 +5,8 @@ namespace Redis.Server.Tools;
 /// </summary>
 internal static class ConnectionOptions
 {
+    // The options that name TLS files. ServerOption is the server's equivalent option: its value is copied there, so
+    // that the server's code can load the file.
     private static readonly (string Name, string ValueName, string ServerOption, string Description)[] Files =
     [
         ("--cacert", "file", "tls-ca-cert-file", "The certificate authorities to trust. Default: the system's."),
@@ -13,7 +15,10 @@ internal static class ConnectionOptions
         ("--key", "file", "tls-key-file", "The private key of the client certificate."),
     ];
 
-    /// <summary>Declares the options. Reading the value throws if a TLS file is missing or invalid.</summary>
+    /// <summary>
+    /// Declares the options on a subcommand. Read the result after the command line has been parsed; reading it throws
+    /// if a TLS file is missing or invalid.
+    /// </summary>
     public static Lazy<NodeAccess> Connection(this SubcommandSyntax syntax)
     {
         Lazy<string?> user = syntax.Text("--user", "user", "Authenticate as this user.");
@@ -24,6 +29,7 @@ internal static class ConnectionOptions
         return new(() =>
         {
             string secret = password.Value ?? Environment.GetEnvironmentVariable("REDISCLI_AUTH") ?? "";
+            // Also keep the settings as arguments, so that they can be passed on to another subcommand.
             List<string> arguments = ["--user", user.Value ?? "", "--password", secret];
             arguments.AddRange(tls.Value ? ["--tls"] : []);
             arguments.AddRange(insecure.Value ? ["--insecure"] : []);

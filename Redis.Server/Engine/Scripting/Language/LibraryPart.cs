@@ -1,10 +1,11 @@
 namespace Redis.Server.Engine.Scripting.Language;
 
 /// <summary>
-/// Reduces a library to the top-level code that one function needs. Every FCALL re-executes the library's top-level
-/// code, so that library variables cannot make replicas diverge; this class makes that cheaper. It removes only
-/// statements that define something the function does not use or that register another function. All other statements
-/// remain, so the function sees the same state as if the whole library had run.
+/// Reduces a Lua function library (FUNCTION LOAD) to the top-level code that one function needs. Every FCALL
+/// re-executes the library's top-level code, so that library variables cannot make replicas diverge; this class makes
+/// that cheaper. It removes only two kinds of statement: definitions that the function does not use, and registrations
+/// of other functions. All other statements remain, so the function sees the same state as if the whole library had
+/// run.
 /// </summary>
 internal sealed class LibraryPart
 {
@@ -49,6 +50,8 @@ internal sealed class LibraryPart
         for (int i = 0; i < _tokens.Count; i++)
         {
             LuaToken token = _tokens[i];
+            // Lua needs no statement separator. Outside all brackets and blocks, a new statement begins where a name or
+            // a statement keyword follows a complete expression.
             if (open.Count == 0 && i > start && EndsOperand(i - 1)
                 && (token.Kind == TokenKind.Name
                     || (token.Kind == TokenKind.Symbol && StatementKeywords.Contains(token.Text))))
@@ -87,13 +90,15 @@ internal sealed class LibraryPart
     }
 
     /// <summary>
-    /// Returns the variable that the statement assigns, directly or in one field, if the statement has no other effect.
-    /// Otherwise returns null.
+    /// Returns the variable x if the statement only defines x or one of its fields. Returns null if the statement may
+    /// have any other effect. The arguments are the indexes of its first and last token.
     /// </summary>
     private string? DefinedBy(int first, int last)
     {
+        // local function x(…) … end
         if (Is(first, "local") && Is(first + 1, "function"))
             return ClosesAt(first + 1, last) ? _tokens[first + 2].Text : null;
+        // local x, or local x = value
         if (Is(first, "local"))
         {
             return last == first + 1 || (Is(first + 2, "=") && IsUnaliased(first + 3, last))
@@ -103,10 +108,12 @@ internal sealed class LibraryPart
 
         if (Is(first, "function"))
         {
-            bool isPlain = Is(first + 2, "(") || Is(first + 4, "(");
-            return isPlain && ClosesAt(first, last) ? _tokens[first + 1].Text : null;
+            // function x(…) or function x.field(…), but no deeper name such as x.a.b
+            bool hasShortName = Is(first + 2, "(") || Is(first + 4, "(");
+            return hasShortName && ClosesAt(first, last) ? _tokens[first + 1].Text : null;
         }
 
+        // x = value, or x.field = value
         bool isDefinition = (Is(first + 1, "=") && IsUnaliased(first + 2, last))
             || (Is(first + 1, ".") && Is(first + 3, "=") && IsCallFree(first + 4, last));
         return isDefinition ? _tokens[first].Text : null;
@@ -122,6 +129,8 @@ internal sealed class LibraryPart
         {
             return null;
         }
+        // The call is either register_function("name", callback), or has one table argument, with or without
+        // parentheses.
         int at = first + 3;
         if (Is(at, "(") && ClosesAt(at, last))
         {
@@ -153,7 +162,7 @@ internal sealed class LibraryPart
                 name = _tokens[i + 2].Value;
             }
 
-            i = _closings.GetValueOrDefault(i, i);
+            i = _closings.GetValueOrDefault(i, i); // skip a nested bracket or block
         }
 
         return name;
@@ -188,6 +197,7 @@ internal sealed class LibraryPart
                 continue;
             }
 
+            // A call is an operand followed by "(", a table or a string. A colon is always a method call.
             bool mayCall = Is(i, "(") || Is(i, "{") || _tokens[i].Kind == TokenKind.String;
             if (Is(i, ":") || (mayCall && i > first && EndsOperand(i - 1)))
                 return false;
@@ -215,6 +225,10 @@ internal sealed class LibraryPart
         return false;
     }
 
+    /// <summary>
+    /// Returns the statements that can be removed. The function's registration and all statements with unknown effects
+    /// are kept, and so is, transitively, every definition of a name that a kept statement mentions.
+    /// </summary>
     private List<Statement> Unneeded(string function)
     {
         ILookup<string?, Statement> definitions =
@@ -240,6 +254,7 @@ internal sealed class LibraryPart
         ];
     }
 
+    /// <summary>Returns the source with the statements blanked out, or null if there are none.</summary>
     private string? Without(List<Statement> statements)
     {
         if (statements.Count == 0)
@@ -264,6 +279,7 @@ internal sealed class LibraryPart
 
     private bool ClosesAt(int opening, int closing) => _closings.GetValueOrDefault(opening, -1) == closing;
 
+    /// <summary>Whether the token can be the last one of an expression or a statement.</summary>
     private bool EndsOperand(int token) => _tokens[token].Kind != TokenKind.Symbol
         || _tokens[token].Text is ")" or "}" or "]" or "end" or "nil" or "true" or "false" or "..." or ";" or "break";
 

@@ -9,6 +9,7 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// </summary>
 internal static unsafe partial class LuaApi
 {
+    // From lua.h: LUA_OK, LUA_YIELD, LUA_REGISTRYINDEX, LUA_MASKCOUNT, LUA_GCCOLLECT, LUA_GCSTEP and LUA_GCGEN.
     public const int Ok = 0;
     public const int Yield = 1;
     public const int RegistryIndex = -1_000_000 - 1000;

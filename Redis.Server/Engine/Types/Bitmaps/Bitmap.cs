@@ -31,6 +31,7 @@ internal static class Bitmap
         int start = (int)(first >> 3);
         int end = (int)(last >> 3);
         long count = Count(bytes[start..(end + 1)]);
+        // Whole bytes were counted. Subtract the bits before the range and those after it.
         count -= BitOperations.PopCount((uint)(bytes[start] & ~(0xFF >> (int)(first & 7))));
         count -= BitOperations.PopCount((uint)(bytes[end] & (0x7F >> (int)(last & 7))));
         return count;
@@ -61,12 +62,12 @@ internal static class Bitmap
     }
 
     /// <summary>
-    /// Finds the first bit with a value from <paramref name="first"/> to <paramref name="last"/>, inclusive, or returns
-    /// -1. Both must be within the string.
+    /// Returns the position of the first bit that equals <paramref name="value"/>, or -1. Searches the positions
+    /// <paramref name="first"/> to <paramref name="last"/>, inclusive, which must be within the string.
     /// </summary>
     public static long Find(ReadOnlySpan<byte> bytes, bool value, long first, long last)
     {
-        byte other = value ? (byte)0 : (byte)0xFF;
+        byte noMatch = value ? (byte)0 : (byte)0xFF;
         int start = (int)(first >> 3);
         int end = (int)(last >> 3);
 
@@ -74,13 +75,13 @@ internal static class Bitmap
         int before = 0xFF & ~(0xFF >> (int)(first & 7));
         int head = value ? bytes[start] & ~before : bytes[start] | before;
         long found;
-        if ((byte)head != other)
+        if ((byte)head != noMatch)
         {
             found = ((long)start << 3) + FirstInByte((byte)head, value);
         }
         else
         {
-            int skipped = bytes[(start + 1)..(end + 1)].IndexOfAnyExcept(other);
+            int skipped = bytes[(start + 1)..(end + 1)].IndexOfAnyExcept(noMatch);
             if (skipped < 0)
                 return -1;
 
@@ -91,7 +92,10 @@ internal static class Bitmap
         return found <= last ? found : -1;
     }
 
-    /// <summary>destination = destination op source, over the length of the shorter.</summary>
+    /// <summary>
+    /// Computes destination = destination op source, over the length of the shorter span. Supports And, Or, Diff and
+    /// Xor.
+    /// </summary>
     public static void Combine(BitOperation operation, Span<byte> destination, ReadOnlySpan<byte> source)
     {
         int length = Math.Min(destination.Length, source.Length);
@@ -136,6 +140,7 @@ internal static class Bitmap
     /// <summary>Reads an unsigned integer of up to 64 bits at a bit offset. Bits past the end read as zero.</summary>
     public static ulong GetField(ReadOnlySpan<byte> bytes, long bit, int width)
     {
+        // An unaligned 64-bit field spans up to 9 bytes (72 bits).
         Span<byte> window = stackalloc byte[9];
         window.Clear();
         long at = bit >> 3;
@@ -158,6 +163,9 @@ internal static class Bitmap
 
     private static ulong Mask(int width) => ulong.MaxValue >> (64 - width);
 
+    /// <summary>
+    /// The position (0 to 7) of the first bit that equals the value. A uint has 24 more leading zeros than a byte.
+    /// </summary>
     private static int FirstInByte(byte b, bool value) =>
         BitOperations.LeadingZeroCount((uint)(value ? b : (byte)~b)) - 24;
 }

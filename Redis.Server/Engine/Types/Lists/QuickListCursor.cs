@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// One element of a <see cref="QuickList"/>; the default value stands for none. Changes to the list make it invalid.
+/// Points to one element of a <see cref="QuickList"/>, a linked list of listpacks. The default value points to no
+/// element. Any change to the list invalidates the cursor.
 /// </summary>
 internal readonly struct QuickListCursor
 {
@@ -18,10 +19,10 @@ internal readonly struct QuickListCursor
 
     public QuickListNode Node => _node!;
 
-    /// <summary>Index within the node.</summary>
+    /// <summary>The element's index within its node.</summary>
     public int Index { get; }
 
-    /// <summary>Position within the node's pack.</summary>
+    /// <summary>The element's byte offset in the node's listpack.</summary>
     public int Position { get; }
 
     public PackedElement Element => _node!.Pack[Position];

@@ -83,6 +83,7 @@ internal static class SetAlgebra
         return true;
     }
 
+    /// <summary>Looks up the sets; a missing key yields null. Returns false after a WRONGTYPE reply.</summary>
     private static bool TryReadAll(CommandContext context, CommandArgs args, int first, int count, out SetValue?[] sets)
     {
         sets = new SetValue?[count];
@@ -140,6 +141,7 @@ internal static class SetAlgebra
     private static SetValue Subtract(SetValue?[] sets, DataOptions options)
     {
         SetValue result = SetValue.CreateIntegers();
+        // The difference is empty if the first set is missing, or is also one of the subtracted sets.
         if (sets[0] is not { } first || Array.IndexOf(sets, first, 1) > 0)
             return result;
         long total = 0;
@@ -153,6 +155,7 @@ internal static class SetAlgebra
         // remove the others' members.
         if ((long)first.Count * present / 2 <= total)
         {
+            // Try the largest sets first, because they are the most likely to contain a member.
             Array.Sort(sets, 1, sets.Length - 1,
                 Comparer<SetValue?>.Create((a, b) => (b?.Count ?? 0).CompareTo(a?.Count ?? 0)));
             for (int index = 0; index < first.Count; index++)
@@ -172,6 +175,7 @@ internal static class SetAlgebra
         return result;
     }
 
+    /// <summary>Whether any set other than the first contains the member.</summary>
     private static bool IsInAny(SetValue?[] sets, PackedElement member)
     {
         for (int other = 1; other < sets.Length; other++)

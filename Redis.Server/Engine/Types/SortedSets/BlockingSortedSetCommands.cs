@@ -5,6 +5,9 @@ internal static class BlockingSortedSetCommands
 {
     private const KeyFlags SourceKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
 
+    /// <summary>
+    /// The command table's rows. InScriptsSince is the cluster version from which scripts may call the command.
+    /// </summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("bzpopmin", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,
@@ -36,6 +39,7 @@ internal static class BlockingSortedSetCommands
                 return;
         }
 
+        // All sets are empty, so block. Inside MULTI or a script that is not possible; reply as on a timeout.
         if (!context.Waiting.TryWait(args, pop.FirstKey, pop.KeyCount, RedisType.SortedSet, deadline))
             context.Reply.NullArray();
     }

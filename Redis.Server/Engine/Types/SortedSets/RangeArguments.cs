@@ -57,7 +57,8 @@ internal static class RangeArguments
             return true;
         const NumberStyles Style = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint |
             NumberStyles.AllowExponent;
-        // Accept out-of-range numbers, as strtod does, but not the names of special values that .NET would parse.
+        // The strict parser above rejects out-of-range numbers, but strtod accepts them, so try .NET's parser. That
+        // parser also accepts words such as "Infinity", so first reject a text that ends in a letter.
         return !text.IsEmpty && !char.IsAsciiLetter((char)text[^1])
             && double.TryParse(text, Style, CultureInfo.InvariantCulture, out score) && !double.IsNaN(score);
     }
@@ -75,6 +76,8 @@ internal static class RangeArguments
             case (byte)'+' when text.Length == 1:
                 bound = LexBound.Highest;
                 return true;
+            // A bound lies just before or just after its member. An inclusive start lies before it, and an inclusive
+            // end after it. For an exclusive bound it is the other way round.
             case (byte)'[':
                 bound = new LexBound(text[1..], isAfter: !isStart);
                 return true;

@@ -14,9 +14,16 @@ internal enum RangeKind
 internal ref struct RangeQuery
 {
     private RangeKind _kind;
+
+    // Null while the direction is open: the command's name implies none, and REV has not been seen.
     private bool? _isReverse;
+
     private long _offset;
+
+    // The count of LIMIT; a negative count means all.
     private long _limit = -1;
+
+    // The bounds. _kind says which are used: these two ranks, the scores, or the members.
     private long _start;
     private long _end;
     private ScoreRange _scores;
@@ -28,6 +35,7 @@ internal ref struct RangeQuery
         _isReverse = isReverse;
     }
 
+    /// <summary>Whether WITHSCORES was given.</summary>
     public bool HasScores { get; private set; }
 
     public readonly bool IsReverse => _isReverse == true;
@@ -82,9 +90,10 @@ internal ref struct RangeQuery
             return range;
         if (_offset < 0 || _offset >= range.Count)
             return RankRange.Empty;
-        int left = range.Count - (int)_offset;
-        int count = _limit < 0 ? left : (int)Math.Min(_limit, left);
-        return new RankRange(IsReverse ? range.First + left - count : range.First + (int)_offset, count);
+        // In a reverse query, the offset and the count apply from the high end of the range.
+        int remaining = range.Count - (int)_offset;
+        int count = _limit < 0 ? remaining : (int)Math.Min(_limit, remaining);
+        return new RankRange(IsReverse ? range.First + remaining - count : range.First + (int)_offset, count);
     }
 
     private readonly RankRange ByRank(int length)

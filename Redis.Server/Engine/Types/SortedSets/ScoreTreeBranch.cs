@@ -1,7 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// An inner node of a <see cref="ScoreTree"/>: its children, with the entry count and lower bound of each.
+/// An inner node of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set. For each child it stores the
+/// number of entries below it and their lower bound. Count is the number of children, and Size the number of entries in
+/// the subtree.
 /// </summary>
 internal sealed class ScoreTreeBranch : ScoreTreeNode
 {
@@ -39,6 +41,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     /// </summary>
     public ScoreTreeNode ChildAt(ref int rank) => _children[IndexOf(ref rank)];
 
+    /// <summary>Adds an entry. Returns the new right sibling if this node had to be split, otherwise null.</summary>
     public override ScoreTreeNode? Insert(in ScoreEntry entry)
     {
         int index = IndexBelow(new EntryBound(entry.Score, entry.Member));
@@ -49,6 +52,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
             _sizes[index]++;
             return null;
         }
+        // The child was split. Subtract the entries of its new sibling, because InsertChild adds them again.
         _sizes[index] = _children[index].Size;
         _size -= split.Size;
         if (Count < MaxChildren)
@@ -57,6 +61,8 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
             return null;
         }
         ScoreTreeBranch right = new();
+        // Split in half, unless the last child has grown: then keep this node nearly full, which suits ascending
+        // inserts.
         int kept = index == MaxChildren - 1 ? MaxChildren - 1 : MaxChildren / 2;
         MoveToRight(right, MaxChildren - kept);
         if (index + 1 > kept)
@@ -122,6 +128,9 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         return size;
     }
 
+    /// <summary>
+    /// Returns the index of the child that contains a rank, and makes the rank relative to that child.
+    /// </summary>
     private int IndexOf(ref int rank)
     {
         int index = 0;
@@ -162,6 +171,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     private void BalanceChildren(int left)
     {
         int right = left + 1;
+        // Pass the separator key down, because the right child needs it when its first child moves.
         _children[right].Lowest = _lowest[right];
         if (_children[left].Balance(_children[right]))
         {

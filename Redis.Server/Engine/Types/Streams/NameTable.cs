@@ -8,7 +8,10 @@ internal interface INamed
     ReadOnlySpan<byte> Name { get; }
 }
 
-/// <summary>A small collection sorted by the bytes of its items' names.</summary>
+/// <summary>
+/// A small collection sorted by the bytes of its items' names. It holds a stream's consumer groups, or a group's
+/// consumers.
+/// </summary>
 internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList<T>
     where T : class, INamed
 {

@@ -8,7 +8,7 @@ internal sealed class StreamGroup : INamed
 
     private const int OverheadBytes = 250;
 
-    // The consumer number of an unowned entry.
+    // Pending entries refer to their consumer by number. This is the number for an entry without an owner.
     private const int NoOwner = -1;
 
     private readonly byte[] _name;
@@ -20,9 +20,12 @@ internal sealed class StreamGroup : INamed
     private readonly List<StreamConsumer?> _consumersByNumber;
     private readonly Stack<int> _freeNumbers;
 
-    // A counter of XNACK releases. A released entry stores the counter's value in place of its delivery time, so
-    // released entries sort in the order of their release, and before all delivered entries.
+    // XNACK releases a pending entry: the entry loses its owner, so that any consumer can claim it. This field counts
+    // the releases. A released entry stores the count in place of its delivery time. Released entries therefore sort in
+    // the order of their release, and before all delivered entries.
     private long _lastReleaseSequence;
+
+    // An index of the pending entries by delivery time, built on first use.
     private DeliveryOrder? _order;
 
     public StreamGroup(ReadOnlySpan<byte> name, MemoryCounter memory)
@@ -86,7 +89,7 @@ internal sealed class StreamGroup : INamed
     /// <summary>The group's memory, excluding consumers and pending entries.</summary>
     public long MemoryBytes => OverheadBytes + HeapSize.Array(_name.Length);
 
-    /// <summary>Returns an independent copy-on-write copy.</summary>
+    /// <summary>Returns a copy of the group, which shares its tables with this one until either is modified.</summary>
     public StreamGroup Share(MemoryCounter memory) => new(this, memory);
 
     /// <summary>Advances the last delivered id and the read count if the entry is new to the group.</summary>
@@ -94,6 +97,7 @@ internal sealed class StreamGroup : INamed
     {
         if (id <= LastDeliveredId)
             return;
+        // Counting up is exact only if no entry between the last delivered one and this one has been deleted.
         if (EntriesRead != UnknownCount && LastDeliveredId >= stream.FirstId && !stream.HasDeletedFrom(LastDeliveredId))
             EntriesRead++;
         else if (stream.EntriesAdded > 0)
@@ -199,8 +203,8 @@ internal sealed class StreamGroup : INamed
         _pending.TryAdd(id, new Delivery(deliveryTime, deliveryCount, NoOwner));
 
     /// <summary>
-    /// Marks a loaded entry as released, after those marked earlier. Returns false if it is not pending or has an
-    /// owner.
+    /// Marks a loaded entry as released. Call it in the order of the releases. Returns false if it is not pending or
+    /// has an owner.
     /// </summary>
     public bool TryLoadReleased(StreamId id)
     {
@@ -237,7 +241,7 @@ internal sealed class StreamGroup : INamed
         return consumer.Pending.TryAdd(id, default);
     }
 
-    /// <summary>Records a delivery and returns the number of the entry's previous owner.</summary>
+    /// <summary>Records a delivery and returns the consumer number of the entry's previous owner, or NoOwner.</summary>
     private int Store(StreamId id, Delivery delivery)
     {
         _order?.Add(delivery.Time, id);
@@ -254,6 +258,7 @@ internal sealed class StreamGroup : INamed
         return before.Consumer;
     }
 
+    /// <summary>Removes an entry from its owner's pending list, or from the count of released entries.</summary>
     private void RemoveFromConsumer(int consumer, StreamId id)
     {
         if (consumer == NoOwner)
@@ -285,7 +290,8 @@ internal sealed class StreamGroup : INamed
     }
 
     /// <summary>
-    /// Enumerates pending entries. Meanwhile their owner, time and count may change, but none may be added or removed.
+    /// Enumerates pending entries. During the enumeration their owner, delivery time and delivery count may change, but
+    /// no entry may be added or removed.
     /// </summary>
     internal struct PendingCursor
     {

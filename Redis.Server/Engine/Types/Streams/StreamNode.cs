@@ -1,11 +1,17 @@
 namespace Redis.Server.Engine;
 
-/// <summary>
-/// Consecutive entries of a stream in one listpack, byte for byte as in Redis (t_stream.c). The master entry comes
-/// first: live count, deleted count, field count, field names, 0. Each entry has flags, milliseconds and sequence
-/// relative to the node's id, [field count,] [field,] value …, and its element count. The field names and count are
-/// omitted if they equal the master's. Deleted entries are only flagged.
-/// </summary>
+/// <summary>Consecutive entries of a stream in one listpack, byte for byte as in Redis (t_stream.c).</summary>
+/// <remarks>
+/// <para>
+/// The listpack begins with a header, which Redis calls the master entry: the number of live entries, the number of
+/// deleted entries, the field count, the field names, and a 0.
+/// </para>
+/// <para>
+/// Each stream entry then has: flags; its id, as milliseconds and sequence deltas from the node's id; the field count;
+/// the fields and values; and the number of these elements, for walking backwards. If the field names equal the
+/// master's, the field count and the names are omitted. A deleted entry stays in place, and is only flagged.
+/// </para>
+/// </remarks>
 internal struct StreamNode
 {
     /// <summary>The flag of a deleted entry.</summary>
@@ -18,6 +24,9 @@ internal struct StreamNode
     public const int FixedElements = 3;
 
     private ListPack _pack;
+
+    // The copy-on-write generation of the stream's node table in which the listpack was created or last copied. If the
+    // table's generation differs, a copy of the table may share the listpack.
     private int _generation;
 
     public StreamNode(ListPack pack, int generation)
@@ -29,19 +38,24 @@ internal struct StreamNode
     /// <summary>The listpack, for reading.</summary>
     public readonly ListPack Pack => _pack;
 
+    /// <summary>The number of entries that are not deleted.</summary>
     public readonly int Entries => (int)_pack.IntegerAt(_pack.First);
 
     public readonly long MemoryBytes => HeapSize.Array(_pack.Capacity);
 
     private readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));
 
-    /// <summary>Creates a node with its first entry in an empty listpack.</summary>
+    /// <summary>
+    /// Creates a node by writing the master entry, with the field names of <paramref name="pairs"/>, into an empty
+    /// listpack. The caller then appends the first entry.
+    /// </summary>
     public static StreamNode Begin(CommandArgs pairs, int generation, ListPack pack)
     {
         int fields = pairs.Count / 2;
         int size = ListPack.SizeOf(fields) + 3 * ListPack.SizeOf(0);
         for (int i = 0; i < pairs.Count; i += 2)
             size += ListPack.SizeOf(pairs[i]);
+        // Besides the field names there are four elements: live count, deleted count, field count and the final 0.
         PackedWriter master = new(pack.Extend(fields + 4, size, capacity: size + pairs.TotalLength));
         master.Add(0);
         master.Add(0);
@@ -61,7 +75,9 @@ internal struct StreamNode
             || (options.StreamNodeMaxEntries > 0 && Entries + DeletedEntries >= options.StreamNodeMaxEntries);
     }
 
-    /// <summary>Copies the listpack before a change if it may be shared with a copy of the table.</summary>
+    /// <summary>
+    /// Copies the listpack before a change if it may be shared with a copy of the stream's node table.
+    /// </summary>
     public void EnsureUnshared(int generation)
     {
         if (!IsUnshared(generation))
@@ -83,6 +99,7 @@ internal struct StreamNode
     {
         int fields = pairs.Count / 2;
         bool hasSameFields = HasFieldsOf(pairs);
+        // In pairs, field names and values alternate. If the names equal the master's, only the values are stored.
         int elements = FixedElements + fields + (hasSameFields ? 0 : fields + 1);
         int size = ListPack.SizeOf(SameFields) + ListPack.SizeOf(milliseconds) + ListPack.SizeOf(sequence)
             + ListPack.SizeOf(elements) + (hasSameFields ? 0 : ListPack.SizeOf(fields));
@@ -118,6 +135,7 @@ internal struct StreamNode
     /// <summary>Returns the id of the last entry, deleted or not, given the node's id.</summary>
     public readonly StreamId LastIdFrom(StreamId master)
     {
+        // The last element is the entry's element count. Step back to the milliseconds, its second element.
         int position = _pack.Last;
         for (long elements = _pack.IntegerAt(position) - 1; elements > 0; elements--)
             position = _pack.Previous(position);
@@ -161,13 +179,13 @@ internal struct StreamNode
             long elements = fields;
             if ((flags & SameFields) == 0)
             {
-                if (!TryNumber(pack, ref at, out long own) || own is < 0 or > int.MaxValue)
+                if (!TryNumber(pack, ref at, out long fieldCount) || fieldCount is < 0 or > int.MaxValue)
                     return false;
-                elements = 2 * own;
+                elements = 2 * fieldCount;
             }
 
-            long counted = FixedElements + elements + ((flags & SameFields) == 0 ? 1 : 0);
-            if (!TrySkip(pack, ref at, elements) || !TryNumber(pack, ref at, out long count) || count != counted)
+            long expected = FixedElements + elements + ((flags & SameFields) == 0 ? 1 : 0);
+            if (!TrySkip(pack, ref at, elements) || !TryNumber(pack, ref at, out long count) || count != expected)
                 return false;
             (entries, deleted) = (flags & Deleted) == 0 ? (entries - 1, deleted) : (entries, deleted - 1);
         }

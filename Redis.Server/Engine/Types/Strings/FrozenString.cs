@@ -2,7 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// A copy-on-write view of a long string for a snapshot. It shares the key's live buffer, which it divides into pieces
-/// of 64 KiB. Just before a write modifies a piece that the snapshot has not yet taken, that piece is copied.
+/// of 64 KiB. The snapshot reads the pieces in order (<see cref="Take"/>). Just before a write modifies a piece that is
+/// still unread, that piece is copied (<see cref="Save"/>).
 /// </summary>
 internal sealed class FrozenString(byte[] bytes, int length)
 {
@@ -14,7 +15,10 @@ internal sealed class FrozenString(byte[] bytes, int length)
 
     private const int PieceLength = 64 * 1024;
 
+    // The original content of modified pieces, by piece number.
     private readonly Dictionary<int, byte[]> _saved = [];
+
+    // The number of the first piece that the snapshot has not read.
     private int _next;
 
     public int Length => length;

@@ -5,7 +5,9 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Consecutive committed entries of one group, as they are stored in the archive.</summary>
+/// <summary>
+/// One file of the log archive, which serves point-in-time recovery: consecutive committed entries of one Raft group.
+/// </summary>
 /// <remarks>
 /// Layout: "RAFTARCH", the format (1 byte), the group's id (length-prefixed), and the term, index and timestamp of the
 /// preceding entry (8 bytes each, little-endian). Then, for each entry: its type (1 byte); the term delta, the
@@ -35,8 +37,10 @@ internal sealed class ArchiveSegment : IDisposable
 
     public string GroupId { get; }
 
+    /// <summary>The id and timestamp of the entry before the segment's first.</summary>
     public LogPoint Previous { get; }
 
+    /// <summary>The last entry added; equal to <see cref="Previous"/> while the segment is empty.</summary>
     public LogPoint Last { get; private set; }
 
     public long Length => _bytes.Length;
@@ -69,7 +73,7 @@ internal sealed class ArchiveSegment : IDisposable
         return new LogExcerpt(groupId, previous.Id, previous.Time, Decode(bytes, (int)file.Position, length, previous));
     }
 
-    /// <summary>Copies the next entry.</summary>
+    /// <summary>Appends a copy of the log's next entry.</summary>
     public void Add(in LogEntry entry)
     {
         Trace.Assert(entry.Index == Last.Index + 1, "a segment has no holes");
@@ -82,7 +86,10 @@ internal sealed class ArchiveSegment : IDisposable
         Last = LogPoint.Of(entry);
     }
 
-    /// <summary>The file name under which the leader of a term stores the entries added so far.</summary>
+    /// <summary>
+    /// The file name for the entries added so far. It includes the uploading leader's term, so that a deposed leader
+    /// cannot overwrite its successor's file.
+    /// </summary>
     public ArchiveName FileNameForTerm(long term) => new(
         BackupName.ShortId(GroupId), Previous.Index + 1, Last.Index, _firstTime, Last.Time, term, IsBase: false);
 
@@ -119,7 +126,8 @@ internal sealed class ArchiveSegment : IDisposable
 /// <param name="GroupId">The group's full id.</param>
 /// <param name="Previous">The entry before the first.</param>
 /// <param name="PreviousTime">
-/// The timestamp of the entry before the first; null for a node's log, which does not record it.
+/// The timestamp of the entry before the first; null if the entries come from a node's own Raft log, which does not
+/// record it.
 /// </param>
 /// <param name="Entries">The entries, decoded on demand.</param>
 internal sealed record LogExcerpt(string GroupId, EntryId Previous, long? PreviousTime, IEnumerable<LogEntry> Entries);

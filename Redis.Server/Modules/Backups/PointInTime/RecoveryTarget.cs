@@ -2,7 +2,10 @@ using System.Globalization;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The moment to restore: the entries up to a timestamp, or those before an index.</summary>
+/// <summary>
+/// The target of a point-in-time recovery: the log entries up to a timestamp, or those before an index. The unused
+/// limit is long.MaxValue.
+/// </summary>
 /// <param name="MaxTime">The latest timestamp that is included.</param>
 /// <param name="MaxIndex">The highest index that is included.</param>
 internal sealed record RecoveryTarget(long MaxTime, long MaxIndex)
@@ -13,8 +16,11 @@ internal sealed record RecoveryTarget(long MaxTime, long MaxIndex)
 
     public static RecoveryTarget Before(long index) => new(long.MaxValue, index - 1);
 
-    /// <summary>Parses an ISO 8601 date and time, or one that a subcommand printed. The default zone is UTC.</summary>
-    /// <exception cref="FormatException">The text is neither.</exception>
+    /// <summary>
+    /// Parses a date and time into Unix milliseconds. Accepts ISO 8601, and the format that the command-line tools
+    /// print. The default zone is UTC.
+    /// </summary>
+    // <exception cref="FormatException">The text is in neither format.</exception>
     public static long ParseTime(string text)
     {
         string[] formats =
@@ -31,7 +37,7 @@ internal sealed record RecoveryTarget(long MaxTime, long MaxIndex)
     /// <summary>Whether the restored state includes this entry.</summary>
     public bool Includes(long index, long time) => index <= MaxIndex && time <= MaxTime;
 
-    /// <summary>Whether a log that ends with this entry lacks nothing that the target includes.</summary>
+    /// <summary>Whether a log that ends with this entry is long enough to reach the target.</summary>
     public bool IsReachedBy(long index, long time) => index >= MaxIndex || time >= MaxTime;
 
     public override string ToString() => IsIndex ? $"entry {MaxIndex}" : LogPoint.Format(MaxTime);

@@ -2,26 +2,37 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Replays the commands of an append-only file into a node's state before the cluster has a log.</summary>
-/// <param name="context">The state.</param>
+/// <summary>
+/// Imports a Redis append-only file (AOF) when a cluster is bootstrapped. The commands are executed directly on this
+/// node's state, and do not pass through the Raft log.
+/// </summary>
+/// <param name="context">The state machine's context, in which the commands run.</param>
 /// <param name="runOnApplyThread">Runs an action on the apply thread and waits for it.</param>
 /// <param name="now">The Unix time in milliseconds.</param>
 internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> runOnApplyThread, Func<long> now)
 {
     private const int ReadSize = 1024 * 1024;
 
+    // The commands run through the code that executes the replication stream of an upstream Redis. That code tracks its
+    // progress and any error in a ReplicationSource, which here names no server.
     private readonly SourceCommands _commands = new(context);
+
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private ReplicationSource _position = new(SourceId: 0, Host: "", Port: 0);
     private byte[] _buffer = new byte[2 * ReadSize];
     private int _length;
 
     /// <summary>Replays a file from its current position.</summary>
-    /// <returns>The length of an incomplete command or transaction at its end, left by a crash of Redis.</returns>
+    /// <returns>
+    /// The number of bytes left over at the end of the file: a command or transaction that a crash of Redis cut short.
+    /// Normally 0.
+    /// </returns>
     /// <exception cref="StorageException">The file is corrupt or contains an unsupported command.</exception>
     public long Run(FileStream file, CancellationToken stop)
     {
         _length = 0;
+        // Offsets in the buffer: "read" is the end of the parsed commands, and "complete" the end of those that can
+        // run. Commands after a MULTI cannot run until its EXEC has been parsed.
         int read = 0, complete = 0;
         bool isInTransaction = false;
         while (Fill(file))
@@ -40,6 +51,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
         return _length;
     }
 
+    /// <summary>Reads more of the file into the buffer. Returns false at the end of the file.</summary>
     private bool Fill(FileStream file)
     {
         if (_buffer.Length - _length < ReadSize)
@@ -85,7 +97,8 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
         runOnApplyThread(() =>
         {
             int version = context.Version;
-            context.Version = GroupVersion.Newest; // other members receive only the resulting snapshot
+            // Enable all features of this release. Other members never run these commands; they receive a snapshot.
+            context.Version = GroupVersion.Newest;
             context.BeginEntry(default, now());
             _position = _commands.Run(_position, commands.Span);
             context.EndEntry(maxExpiries: 0);
