@@ -7,7 +7,8 @@ internal sealed class Compaction(RaftState state)
 {
     public void SnapshotTaken(SnapshotId id)
     {
-        // A second snapshot of the same entry may differ in its bytes, and only the new one can still be read.
+        // A new snapshot may end at the same entry as the previous one, yet differ in its bytes. It has replaced the
+        // previous file, so use its id.
         if (state.Snapshot is { } latest && latest.Id.Last == id.Last)
             state.Snapshot = latest with { Id = id };
 
@@ -38,6 +39,9 @@ internal sealed class Compaction(RaftState state)
         return true;
     }
 
+    /// <summary>
+    /// Walks back from the snapshot's last entry, to keep a tail within the limits KeptEntries and KeptBytes.
+    /// </summary>
     private long LastIndexToDiscard(long snapshotIndex)
     {
         long through = LimitToSnapshotsInTransfer(snapshotIndex);

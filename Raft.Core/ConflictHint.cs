@@ -8,7 +8,8 @@ internal static class ConflictHint
 {
     /// <summary>
     /// On the follower, after rejecting <paramref name="previous"/>: returns the last entry that may still match the
-    /// leader's log. The leader's earlier entries have at most the term of the rejected one.
+    /// leader's log. The leader's entries before <paramref name="previous"/> have at most its term, so the follower's
+    /// entries of later terms cannot match.
     /// </summary>
     public static EntryId ForRejection(IRaftLog log, EntryId previous)
     {
@@ -21,8 +22,8 @@ internal static class ConflictHint
 
     /// <summary>
     /// On the leader: returns the index to send next. The follower's entries up to the hint have at most the hint's
-    /// term, so the leader's entries of later terms cannot match. A result at or below the log's base means that the
-    /// follower needs a snapshot.
+    /// term, so the leader's entries of later terms cannot match. A result at or below the log's base (the last
+    /// compacted entry) means that the follower needs a snapshot.
     /// </summary>
     public static long NextToSend(IRaftLog log, EntryId hint)
     {

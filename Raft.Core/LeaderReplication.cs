@@ -2,7 +2,10 @@ namespace Raft.Core;
 
 /// <summary>
 /// The leader's side of AppendEntries: replicates the log, commits the entries that are durable on a majority, and
-/// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2).
+/// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2). Every
+/// message carries a round number, which the reply echoes, so the leader knows which message was answered. A witness is
+/// a voter that stores entry ids without payloads. An idle leader asks its peers to quiesce, that is, to accept a
+/// longer heartbeat interval.
 /// </summary>
 internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshots, WitnessReplication witnesses)
 {
@@ -14,6 +17,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// </summary>
     public void Begin()
     {
+        // Entries of earlier terms that are not applied yet count toward the backlog.
         foreach (ReadOnlyMemory<LogEntry> entries in EntriesFrom(state.Delivered + 1))
         {
             foreach (ref readonly LogEntry entry in entries.Span)
@@ -24,14 +28,16 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         SendToAll();
     }
 
-    /// <summary>Sends pending entries to every peer whose window allows it.</summary>
+    /// <summary>Sends pending entries to every peer whose limit on messages in flight allows it.</summary>
     public void SendToAll()
     {
         foreach (Peer peer in Leadership.Peers)
             SendTo(peer);
     }
 
-    /// <summary>Begins a confirmation round: every voter is sent a message with the new round number.</summary>
+    /// <summary>
+    /// Begins a round that confirms this node's leadership: every voter is sent a message with the new round number.
+    /// </summary>
     public void BeginRound()
     {
         Leadership.BeginRound(state.Now);
@@ -55,6 +61,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         }
 
         Leadership.RecordLastIndex(state.Log.Last.Index, state.Now);
+        // Renew the read lease.
         if (state.Options.LeaseReads && !IsIdle
             && state.Now - Leadership.LastRoundStart >= state.Options.HeartbeatInterval)
         {
@@ -125,7 +132,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Sends witnesses the entries that need their acknowledgement to commit. Other entries wait for a heartbeat.
+    /// Sends entries to the witnesses if those entries cannot commit without them. Other entries wait for a heartbeat.
     /// </summary>
     public void SendToWitnesses()
     {
@@ -191,14 +198,15 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Before stepping down, sends a peer every entry that it may lack, up to the bytes of a full window. Messages in
-    /// flight are disregarded, because there will be no chance to retransmit.
+    /// Before stepping down, sends a peer every entry that it may lack, up to the byte limit for messages in flight.
+    /// Messages in flight are disregarded, because there will be no chance to retransmit.
     /// </summary>
     public void SendRemainingEntries(Peer peer)
     {
         long end = state.Log.Last.Index;
         if (peer.State != PeerState.Snapshot && (peer.Match > 0 || peer.Next <= end))
         {
+            // Rewind to the first unacknowledged entry, and stream from there.
             peer.BecomeProbe(peer.Match > 0 ? peer.Match + 1 : peer.Next);
             peer.BecomeReplicate();
             long bytes = state.Options.MaxAppendsInFlight * state.Options.MaxAppendBytes;
@@ -232,6 +240,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// <returns>The interval to request, or zero.</returns>
     private TimeSpan RequestQuiescence(Peer peer)
     {
+        // A new request needs a round number of its own, by which the peer's agreement is recognized.
         bool shouldQuiesce = IsIdle
             && peer is { State: PeerState.Replicate, IsPendingVoter: false, IsDisconnected: false }
             && peer.Match == state.Log.Last.Index && (!peer.IsNewQuiescenceRequest || Leadership.MayMarkRound);
@@ -245,13 +254,18 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     private void SendCommitIndex(Peer peer)
     {
+        // A peer that is being probed or sent a snapshot gets the commit index once normal replication resumes.
         peer.AwaitsCommitIndex = peer.State != PeerState.Replicate;
         if (!peer.AwaitsCommitIndex && peer.SentCommitIndex < Math.Min(state.Committed, peer.Next - 1))
             SendHeartbeat(peer);
     }
 
+    /// <summary>
+    /// Sends the peer the entries or snapshot chunks that it can take. Returns whether any were sent.
+    /// </summary>
     private bool SendTo(Peer peer)
     {
+        // The peer has lost its disk, and with it the entries that it had acknowledged.
         if (peer.IsWiped)
             return false;
 
@@ -279,6 +293,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (!peer.IsWitness)
             return state.Log.Last.Index;
 
+        // A witness gets entries only when they are needed to commit, or when a heartbeat is due anyway.
         long limit = witnesses.Limit();
         if (state.Committed < limit || state.Now - peer.LastSent >= state.Options.HeartbeatInterval)
             peer.DueThrough = limit;
@@ -287,8 +302,9 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// While entries are in flight, sends another message only if at least twice as many are waiting. Every message
-    /// costs the peer a sync, so many small ones would saturate its disk (compare Nagle's algorithm, RFC 896).
+    /// While entries are in flight, sends another message only if at least twice as many entries are waiting as are in
+    /// flight. Every message costs the peer a sync, so many small ones would saturate its disk (compare Nagle's
+    /// algorithm, RFC 896).
     /// </summary>
     private bool HasEnoughToBatch(Peer peer) =>
         state.Log.Last.Index + 1 - peer.Next >= 2 * (peer.Next - 1 - peer.Match);
@@ -322,6 +338,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             entries = witnesses.WithoutPayloads(entries.Span);
 
         long last = previous + entries.Length;
+        // More entries are waiting, so time this message's round trip, from which the send window is sized.
         if (entries.Length > 0 && last < end && peer.Window.CanMeasure && Leadership.MayMarkRound)
             peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
 
@@ -345,7 +362,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Validates a reply's term and store id and records the contact. A later term makes this leader step down.
+    /// Validates a reply's term and store id (which identifies the member's data directory), and records the contact.
+    /// Returns false if the reply must be ignored. A later term makes this leader step down.
     /// </summary>
     private bool AcceptReply(Peer peer, long term, long round, long storeId)
     {
@@ -381,12 +399,13 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     private void OnRejected(Peer peer, in AppendReply reply)
     {
-        long previous = reply.Match;
+        long previous = reply.Match; // in a rejection, the prevLogIndex that did not match
         long next = Math.Min(ConflictHint.NextToSend(state.Log, reply.Hint), previous);
         if (previous <= peer.Match)
         {
             // Either the rejection is stale, or the follower lost entries that it had acknowledged. Only a reply to a
-            // round that began after the acknowledgement proves the loss.
+            // round that began after the acknowledgement proves the loss. If there has been no such round yet, begin
+            // one.
             if (reply.Round > peer.MatchRound)
                 peer.ResetProgress(next);
             else if (previous == peer.Next - 1 && Leadership.Round <= peer.MatchRound)
@@ -394,6 +413,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         }
         else if (peer.State != PeerState.Snapshot && (peer.State != PeerState.Probe || previous == peer.Next - 1))
         {
+            // While probing, only the rejection of the latest probe counts.
             peer.BecomeProbe(next);
         }
     }

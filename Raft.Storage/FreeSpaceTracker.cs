@@ -9,16 +9,16 @@ internal sealed class FreeSpaceTracker
     // Query the file system again after the files have grown by this many bytes.
     private const int RefreshAfterBytes = 1024 * 1024;
 
-    // With less free space than this many segments, files are neither preallocated nor kept as spares.
+    // With less free space than this many segments, segment files are neither preallocated nor kept for reuse.
     private const int LowSpaceSegments = 8;
 
     private readonly DataDirectory _directory;
     private readonly long _lowThreshold;
-    private readonly long _reserve;
-    private long _grown;
-    private long _refreshedAt;
+    private readonly long _reserve; // bytes to leave free, so that the node can restart and take a snapshot
+    private long _grown; // the total growth of the log's files, in bytes
+    private long _refreshedAt; // the value of _grown when Allocate last queried the file system
 
-    // The value of _grown at which the disk would be full.
+    // The value of _grown at which the disk would be full; long.MaxValue if unknown.
     private long _fullAt;
 
     public FreeSpaceTracker(DataDirectory directory, RaftLogOptions options)
@@ -30,8 +30,8 @@ internal sealed class FreeSpaceTracker
     }
 
     /// <summary>Estimated free bytes, or <see cref="long.MaxValue"/> if unknown. Readable from any thread.</summary>
-    public long Free => Volatile.Read(ref _fullAt) is var end && end == long.MaxValue
-        ? end : Math.Max(0, end - Volatile.Read(ref _grown));
+    public long Free => Volatile.Read(ref _fullAt) is var fullAt && fullAt == long.MaxValue
+        ? fullAt : Math.Max(0, fullAt - Volatile.Read(ref _grown));
 
     /// <summary>Whether free space is too low for preallocated and spare files. Readable from any thread.</summary>
     public bool IsLow => Free < _lowThreshold;

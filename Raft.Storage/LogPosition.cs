@@ -1,8 +1,9 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// A position in the log's files: a segment number and a byte offset. Segment numbers are never reused, so a record
-/// that stores its own position cannot be mistaken for a stale one in a recycled file.
+/// A position in the log's files: a segment number and a byte offset. Segment files are recycled, but their numbers are
+/// never reused. Every record stores its own position, so a leftover record in a recycled file is recognized by its old
+/// segment number.
 /// </summary>
 internal readonly record struct LogPosition(uint Segment, uint Offset) : IComparable<LogPosition>
 {

@@ -1,17 +1,20 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The thread that writes and syncs the log in batches (group commit): records appended during one sync share the next.
+/// The thread that writes and syncs the log in batches (group commit): all records that are appended during one sync
+/// are written together by the next sync.
 /// </summary>
 /// <remarks>
-/// A segment is synced before the next one gets its first record, so only one file ever has unsynced bytes. A failed
-/// write or sync is never retried, because the kernel may have dropped the dirty pages and would then report success.
+/// The log is a series of segment files. A segment is synced before the next one gets its first record, so only one
+/// file ever has unsynced bytes. A failed write or sync is never retried, because the kernel may have dropped the dirty
+/// pages and would then report success.
 /// </remarks>
 internal sealed class LogSyncer : IDisposable
 {
     // A larger batch is written and synced in pieces of this size, so that it is not mistaken for a stalled disk.
     private const int PieceBytes = 8 * 1024 * 1024;
 
+    // How often to check that the data directory still exists. Writes to its open files would succeed without it.
     private static readonly TimeSpan PresenceCheckInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly DataDirectory _directory;
@@ -25,13 +28,13 @@ internal sealed class LogSyncer : IDisposable
     private WriteBatch _batch = new();
     private SegmentFile? _segment;
     private LogPosition _written;
-    private LogPosition _synced;
-    private ulong _durable;
-    private bool _isMarked;
+    private LogPosition _synced; // the end of what was really fsynced
+    private ulong _durable; // a packed LogPosition; with fsync off, it is ahead of _synced
+    private bool _isMarked; // whether a mark record (see MarkIdle) follows the last change to the log
     private long _presenceChecked;
     private long _segmentStarted;
     private long _writtenBytes;
-    private int _unsynced;
+    private int _unsynced; // bytes written since the last sync
     private int _isPreparing;
     private int _isRequested;
     private volatile bool _stop;
@@ -108,7 +111,9 @@ internal sealed class LogSyncer : IDisposable
         return true;
     }
 
-    /// <summary>Deletes the spare files if disk space is low. Callable from any thread.</summary>
+    /// <summary>
+    /// Deletes the spare files (old segments kept for reuse) if disk space is low. Callable from any thread.
+    /// </summary>
     public void DeleteSpares()
     {
         if (_segments.ShouldDeleteSpares)
@@ -116,7 +121,8 @@ internal sealed class LogSyncer : IDisposable
     }
 
     /// <summary>
-    /// Writes a mark record when the log is idle, so that recovery can tell that the last batch was durable.
+    /// Writes a mark, a record without data, when the log is idle. Every record's header states how far the log was
+    /// synced, so the mark proves to recovery that the last batch was durable.
     /// </summary>
     public void MarkIdle()
     {
@@ -204,9 +210,9 @@ internal sealed class LogSyncer : IDisposable
     }
 
     /// <summary>
-    /// Seals the records of a block and writes them in as few calls as possible. A new segment needs a separate write,
-    /// and so does a large payload, which the batch references instead of copying. Sealing adds the durable position
-    /// and the checksum to a record's header.
+    /// Seals the records of a block (adds the synced position and the checksum to their headers), and writes them in as
+    /// few calls as possible. A new segment needs a separate write. So does a large payload, which is not in the block
+    /// because the batch only references it.
     /// </summary>
     private void WriteBlock(Span<byte> block)
     {
@@ -328,6 +334,7 @@ internal sealed class LogSyncer : IDisposable
             return;
 
         uint next = _segment.Sequence + 1;
+        // Preallocating with zeros shortens syncs but doubles the bytes written, so skip it at high write rates.
         bool preallocate =
             _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStarted).TotalSeconds;
         if (_segments.Find(next) is null && Interlocked.Exchange(ref _isPreparing, 1) == 0)

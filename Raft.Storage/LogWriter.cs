@@ -3,8 +3,9 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The buffer between consensus and <see cref="LogSyncer"/>. It encodes records, assigns their file positions, and
-/// batches them until the syncer takes the batch. The lock is held only to encode or swap, never during I/O.
+/// Buffers log records between the Raft code, which appends them, and <see cref="LogSyncer"/>, the thread that writes
+/// them to the log's segment files. It encodes records, assigns their file positions, and batches them until the syncer
+/// takes the batch. The lock is held only to encode or swap, never during I/O.
 /// </summary>
 internal sealed class LogWriter
 {
@@ -14,10 +15,10 @@ internal sealed class LogWriter
     private readonly int _segmentBytes;
     private readonly Queue<(uint Segment, long Bytes)> _fullSegments;
     private WriteBatch _filling = new();
-    private LogPosition _next;
-    private LogPosition _firstLive;
+    private LogPosition _next; // where the next record goes
+    private LogPosition _firstLive; // the first record that compaction has not discarded
     private EntryId _last;
-    private EntryId _base;
+    private EntryId _base; // the last entry that compaction has discarded
     private bool _isOpen = true;
     private long _fullBytes;
     private long _liveBytes;
@@ -35,7 +36,7 @@ internal sealed class LogWriter
         CountBytes();
     }
 
-    /// <summary>Bytes of the records after the log's base.</summary>
+    /// <summary>Bytes of the records that compaction has not discarded.</summary>
     public long LiveBytes => Volatile.Read(ref _liveBytes);
 
     /// <summary>Total bytes of records appended. Readable from any thread.</summary>
@@ -54,7 +55,7 @@ internal sealed class LogWriter
         }
     }
 
-    /// <summary>The used bytes of a segment that is in use and no longer appended to; otherwise 0.</summary>
+    /// <summary>The bytes written to a full segment; 0 for the current segment or a discarded one.</summary>
     public long BytesOfFull(uint segment)
     {
         lock (_gate)
@@ -72,6 +73,7 @@ internal sealed class LogWriter
         }
     }
 
+    /// <summary>Appends a record that removes the entries after <paramref name="last"/>.</summary>
     public void Truncate(EntryId last)
     {
         lock (_gate)
@@ -83,7 +85,8 @@ internal sealed class LogWriter
     }
 
     /// <summary>
-    /// Appends a compaction record. The segments before <paramref name="firstLive"/> are removed once it is durable.
+    /// Appends a compaction record. The segments before <paramref name="firstLive"/> are removed once the record is
+    /// durable. Null means that no entry remains.
     /// </summary>
     public void Compact(EntryId through, LogPosition? firstLive)
     {
@@ -96,6 +99,9 @@ internal sealed class LogWriter
         }
     }
 
+    /// <summary>
+    /// Appends a record that discards all entries. The log continues after the snapshot's last entry.
+    /// </summary>
     public void Reset(EntryId snapshot)
     {
         lock (_gate)
@@ -108,6 +114,9 @@ internal sealed class LogWriter
         }
     }
 
+    /// <summary>
+    /// Appends a mark: a record without data, whose header proves to recovery that the earlier records were durable.
+    /// </summary>
     public void Mark()
     {
         lock (_gate)
@@ -164,6 +173,10 @@ internal sealed class LogWriter
         }
     }
 
+    /// <summary>
+    /// Appends a record, in a new segment if it does not fit. A mark, and the first record after a segment's start
+    /// record, always stay in the current segment.
+    /// </summary>
     private LogPosition Put(RecordKind kind, EntryId id, long time, ReadOnlyMemory<byte> payload)
     {
         if (_next.Offset == SegmentFile.HeaderSize)
@@ -188,6 +201,7 @@ internal sealed class LogWriter
         PutStart();
     }
 
+    /// <summary>Appends the record with which every segment starts. It names the log's last entry and base.</summary>
     private void PutStart()
     {
         byte[] payload = new byte[LogRecord.StartPayloadSize];
@@ -204,6 +218,7 @@ internal sealed class LogWriter
 
         Volatile.Write(ref _appended, _appended + record.Size);
 
+        // The batch keeps a reference to a large payload instead of a copy.
         if (payload.Length >= WriteBatch.ReferencedPayload)
         {
             record.Write(_filling.Reserve(LogRecord.HeadSize));

@@ -9,11 +9,11 @@ namespace Raft.Storage;
 /// </summary>
 /// <remarks>
 /// The snapshot's metadata (last entry, time, configuration) and checksum are stored inside the file by the state
-/// machine, so that a crash cannot separate them from the data and an operator can copy the file alone. The host reads
-/// them at startup and calls <see cref="Adopt"/>.
+/// machine, so that a crash cannot separate them from the data and an operator can copy the file alone. The host (the
+/// program that uses this library) reads them at startup and calls <see cref="Adopt"/>.
 /// <para>
-/// Consensus reads and stores chunks while other threads take a snapshot, or verify and install a received one. The
-/// next snapshot may already be arriving during an installation.
+/// Thread-safe: the Raft code reads and stores chunks while other threads take a snapshot, or verify and install a
+/// received one. The next snapshot may already be arriving during an installation.
 /// </para>
 /// </remarks>
 public sealed class SnapshotStore : IDisposable
@@ -22,21 +22,22 @@ public sealed class SnapshotStore : IDisposable
     [Experimental(LowLevelApi.Id)]
     public const string DisplacedSuffix = ".displaced";
 
+    // Temporary files: a snapshot that this node is taking, one from the leader, and a replaced one being deleted.
     private const string TakenSuffix = ".taken.tmp";
     private const string ReceivedSuffix = ".received.tmp";
     private const string FormerSuffix = ".former" + TakenSuffix; // older releases clean up this suffix too
 
     private readonly DataDirectory _directory;
-    private readonly Lock _replacing = new();
+    private readonly Lock _replacing = new(); // held for the whole of a replacement
     private readonly Lock _displacing = new(); // held while the snapshot's name is briefly absent
-    private readonly Lock _gate = new();
-    private readonly Lock _reception = new();
+    private readonly Lock _gate = new(); // guards _latest and _id; held briefly
+    private readonly Lock _reception = new(); // guards _receiving and _arrived
     private byte[] _chunk = [];
     private IDiskFile? _latest;
     private SnapshotId _id;
     private volatile SnapshotChecksum? _checksum;
-    private Reception? _receiving;
-    private Reception? _arrived;
+    private Reception? _receiving; // the snapshot whose chunks are arriving
+    private Reception? _arrived; // the complete snapshot that awaits installation
     private long _receptions;
     private long _displacements;
     private long _receivedBytes;
@@ -90,12 +91,13 @@ public sealed class SnapshotStore : IDisposable
         set => Volatile.Write(ref _unfinished, value);
     }
 
-    /// <summary>What the file should contain; null while that is unknown. Readable from any thread.</summary>
+    /// <summary>The file's expected size and CRC; null until they are known. Readable from any thread.</summary>
     internal SnapshotChecksum? Checksum => _checksum;
 
     /// <summary>
-    /// Whether the snapshot being taken holds a diverged state. If so, it must not replace the snapshot received from
-    /// the leader, which may end at the same entry. Settable from any thread.
+    /// Whether the snapshot being taken holds a state that was found to differ from the majority's. Such a snapshot
+    /// must not replace the snapshot received from the leader, which may end at the same entry. Settable from any
+    /// thread.
     /// </summary>
     internal bool IsLocalSnapshotObsolete
     {
@@ -314,7 +316,10 @@ public sealed class SnapshotStore : IDisposable
             return _checksum == checksum;
     }
 
-    /// <summary>Replaces the snapshot with a synced file, unless a later snapshot was stored meanwhile.</summary>
+    /// <summary>
+    /// Replaces the snapshot with a synced file. Returns false if a later snapshot was stored meanwhile, or if the file
+    /// is an obsolete local snapshot.
+    /// </summary>
     internal bool Replace(string temporary, SnapshotId id, uint crc)
     {
         lock (_replacing)
@@ -326,6 +331,7 @@ public sealed class SnapshotStore : IDisposable
                 return false;
 
             _directory.EnsurePresent();
+            // Free the old file in steps, because deleting a large file at once can stall the log's syncs.
             GradualRemoval? removal =
                 PosixDisk.IsRealFile(_latest) ? GradualRemoval.Begin(Path, Path + FormerSuffix) : null;
             try
@@ -363,9 +369,9 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Replaces the snapshot in two renames. Windows refuses to rename over an open file, and the snapshot is open here
-    /// and in its readers, but Windows does allow renaming the open file itself. <see cref="RecoverDisplaced"/> handles
-    /// a crash between the two renames.
+    /// Replaces the snapshot in two renames. The old snapshot is still open, and Windows refuses to rename another file
+    /// over an open one. It does allow renaming the open file itself, so that is moved away first.
+    /// <see cref="RecoverDisplaced"/> handles a crash between the two renames.
     /// </summary>
     private void Displace(string temporary)
     {
@@ -399,7 +405,10 @@ public sealed class SnapshotStore : IDisposable
         }
     }
 
-    /// <summary>Restores the old snapshot if the new one never took its place; otherwise removes it.</summary>
+    /// <summary>
+    /// Cleans up after a crash in <see cref="Displace"/>: restores the old snapshot if the new one never took its
+    /// place, and otherwise deletes the old one.
+    /// </summary>
     private void RecoverDisplaced()
     {
         IDisk disk = _directory.Disk;

@@ -1,8 +1,8 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// Encoded records that wait to be written, in order. They are held in fixed-size blocks, so that growing copies
-/// nothing.
+/// Encoded log records that wait to be written to disk, in order. <see cref="LogWriter"/> fills a batch, and
+/// <see cref="LogSyncer"/> writes it. They are held in fixed-size blocks, so that growing copies nothing.
 /// </summary>
 internal sealed class WriteBatch
 {
@@ -25,7 +25,9 @@ internal sealed class WriteBatch
     /// </summary>
     public bool ChangesLog { get; set; }
 
-    /// <summary>Segments below this sequence number can be removed once the batch is durable.</summary>
+    /// <summary>
+    /// The log's segment files below this number can be removed once the batch is durable; 0 if there are none.
+    /// </summary>
     public uint FreeBelow { get; set; }
 
     public int BlockCount => _used;
@@ -47,7 +49,9 @@ internal sealed class WriteBatch
         return space;
     }
 
-    /// <summary>Retains the payload of the record that was reserved last.</summary>
+    /// <summary>
+    /// Adds the payload of the most recently reserved record by reference, and keeps its pooled buffer alive.
+    /// </summary>
     public void Reference(ReadOnlyMemory<byte> payload)
     {
         PayloadBlock.Retain(payload);

@@ -2,7 +2,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// On the leader: remembers which forwarded proposals it has appended or refused in its term. Followers resend after a
-/// broken connection, and no proposal may be appended twice or out of order. Used under the consensus lock.
+/// broken connection, and no proposal may be appended twice or out of order. A session is one run of a sender's
+/// process, and numbers its proposals in sequence. Used under the consensus lock.
 /// </summary>
 internal sealed class ProposalDeduplicator
 {
@@ -10,8 +11,9 @@ internal sealed class ProposalDeduplicator
     private long _term;
 
     /// <summary>
-    /// Returns the state of the session that sent a frame of proposals. Returns null if the frame must be dropped,
-    /// because the leader deferred an earlier proposal of the session and the sender has not resent it yet.
+    /// Returns the state of the session that sent a frame of proposals. Returns null if the frame must be dropped to
+    /// preserve the order: the leader has told the sender to retry an earlier proposal later, and that proposal has not
+    /// arrived again yet.
     /// </summary>
     /// <param name="term">The leader's term.</param>
     /// <param name="session">The sender's session id, which is new each time its process starts.</param>
@@ -40,7 +42,7 @@ internal sealed class ProposalDeduplicator
 internal sealed class ProposerSession
 {
     private readonly Queue<(long Number, byte Reason)> _refused = new();
-    private long _last;
+    private long _last; // the highest sequence number that was appended or refused
 
     /// <summary>
     /// False after the leader has deferred a proposal, that is, told the sender to retry it later. To preserve the
@@ -74,7 +76,7 @@ internal sealed class ProposerSession
         _refused.Enqueue((number, reason));
     }
 
-    /// <summary>Drops the refusals before a sequence number, whose outcome the sender knows.</summary>
+    /// <summary>Drops the refusals numbered below <paramref name="oldest"/>, which the sender has received.</summary>
     public void Forget(long oldest)
     {
         while (_refused.TryPeek(out (long Number, byte) refused) && refused.Number < oldest)

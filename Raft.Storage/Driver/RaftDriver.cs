@@ -19,10 +19,11 @@ internal sealed record DriverParts(
 /// has no thread, clock or socket of its own, so a simulator can run it.
 /// </summary>
 /// <remarks>
-/// A waiter is the host's handle for a proposal or a read. Every waiter is in exactly one of three queues, and leaves
-/// it with one callback to the host: <see cref="PendingProposals{T}"/> for what this member has appended as the leader,
-/// <see cref="Forwarding"/> for what goes through another leader, and <see cref="Reads"/>. Methods and properties must
-/// be used within a step, that is, under the lock of <see cref="Steps"/>, unless they are documented as thread-safe.
+/// The host is the application that runs this replica, and a waiter is its handle for a proposal or a read. Every
+/// waiter is in exactly one of three queues: <see cref="PendingProposals{T}"/> for proposals that this member has
+/// appended as the leader, <see cref="Forwarding"/> for proposals sent to another leader, and <see cref="Reads"/>. When
+/// a waiter leaves its queue, the host gets exactly one callback. Methods and properties must be used within a step,
+/// that is, under the lock of <see cref="Steps"/>, unless they are documented as thread-safe.
 /// </remarks>
 internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, IDeferredWork
 {
@@ -42,12 +43,12 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly ThriftyReadQuorum _readQuorum;
     private readonly CommitNotifier _commitNotifier;
     private readonly StallTimer _commitStall;
-    private long _resolved;
+    private long _resolved; // how many waiters of _pending were resolved or have timed out
     private long _timeouts;
     private ReplicaFiles? _files;
     private bool _isNewLeader;
     private volatile bool _isReplicationDeferred;
-    private volatile bool _isApplyLagging;
+    private volatile bool _isApplyLagging; // whether committed entries wait to be applied
     private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
 
     public RaftDriver(IReplicaHost<TWaiter> host, IProposalAdmission<TWaiter> admission, DriverParts parts)
@@ -59,6 +60,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwarded = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
         _durability = new DurabilityTracker(_links, time);
         Steps = new RaftSteps(this, time);
+        // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly holds back the others.
         Action<RaftServer> sendHeld = _ => SendHeldHeartbeats();
         _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendHeld));
         Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server);
@@ -83,7 +85,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public ReplicaCounters Counters { get; } = new();
 
-    /// <summary>Set by the replica before the start.</summary>
+    /// <summary>Compares hashes of the members' states, to detect divergence. Set before <see cref="Start"/>.</summary>
     public StateDigests? Digests { get; set; }
 
     /// <summary>The number of waiters for entries that this member has appended. Thread-safe.</summary>
@@ -132,10 +134,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         }
     }
 
-    /// <summary>The size of a proposal header.</summary>
+    /// <summary>The size of the header that carries a proposal's id: a session id and a sequence number.</summary>
     public int HeaderSize => _header.Size;
 
-    /// <summary>A copy of a payload with the header of this session, as <see cref="Forwarding"/> needs it.</summary>
+    /// <summary>Copies a payload and prepends the proposal id header that <see cref="Forwarding"/> needs.</summary>
     public byte[] WithHeader(ReadOnlySpan<byte> payload) => _header.Wrap(Forwarding.Session, payload);
 
     /// <summary>Records that another member waits for the commit of an entry.</summary>
@@ -160,7 +162,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return result;
     }
 
-    /// <summary>Proposes a payload through the current or next leader. Thread-safe.</summary>
+    /// <summary>
+    /// Proposes a payload through the current or next leader. Returns false if <paramref name="needsLeader"/> is set
+    /// and no leader is known. Thread-safe.
+    /// </summary>
     public bool Forward(byte[] payload, TWaiter waiter, bool needsLeader)
     {
         bool isQueued = false;
@@ -173,7 +178,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return isQueued;
     }
 
-    /// <summary>Requests a read index from the current or next leader. Thread-safe.</summary>
+    /// <summary>
+    /// Requests a read index from the current or next leader. Returns false if <paramref name="needsLeader"/> is set
+    /// and no leader is known. Thread-safe.
+    /// </summary>
     public bool TryRead(TWaiter reader, bool needsLeader)
     {
         bool isRequested = false;
@@ -221,8 +229,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     /// <summary>
-    /// Replicates new entries. On a socket loop this is deferred to the end of the iteration, so that one message
-    /// carries the entries of all connections.
+    /// Replicates new entries. On a network thread (<see cref="SocketLoop"/>) this is deferred to the end of the
+    /// event-loop iteration, so that one message carries the entries of all connections.
     /// </summary>
     public void ReplicateSoon(RaftServer server)
     {
@@ -252,8 +260,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     /// <summary>
-    /// Sends queued messages and signals the apply loop; on a socket loop once for each iteration. Called outside the
-    /// lock.
+    /// Sends queued messages and signals the apply loop. On a network thread this is deferred to the end of the
+    /// iteration. Called outside the lock.
     /// </summary>
     public void Deliver()
     {
@@ -286,6 +294,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         TWaiter waiter = default!;
         ReadOnlyMemory<byte> payload = entry.Payload;
+        // Strip the proposal id header. The id's session is 0 if the entry has no header.
         ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
         while (_pending.TryResolve(entry.Id, out TWaiter pending, out ProposalFate fate))
         {
@@ -369,6 +378,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         _tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
+        // The first field of these requests is the sender's term.
         if (server.Role == RaftRole.Leader && kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
             && PeerCodec.Open(frame).Long() > server.Term)
         {
@@ -406,7 +416,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
                 server.Receive(from, confirmation);
                 break;
-            case PeerFrame.NamedProposals:
+            case PeerFrame.NamedProposals: // proposals that a follower has forwarded
                 if (_forwarded.Receive(server, Steps.Log!, from, ref reader, scratch.MayKeepFrame))
                     ReplicateSoon(server);
 
@@ -414,10 +424,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             case PeerFrame.ProposalRefused:
                 Forwarding.Receive(ref reader);
                 break;
-            case >= PeerFrame.DigestRequest and <= PeerFrame.ReloadWanted:
+            case >= PeerFrame.DigestRequest and <= PeerFrame.ReloadWanted: // the comparison of state hashes
                 Digests?.Receive(server, from, kind, ref reader);
                 break;
-            case PeerFrame.HeldRequest:
+            case PeerFrame.HeldRequest: // a follower asks how far each member has synced its log
                 _durability.Answer(server, Steps.Log!, from);
                 break;
             case PeerFrame.HeldReply:
@@ -487,6 +497,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         TimeSpan timeout = _host.RequestTimeout;
         long bytes = server.WaitingBytes;
+        // The waiters of _pending are numbered from 1. The result is the number of the last one that has timed out.
         long expired = _commitStall.Sample(_resolved, _resolved + _pending.Count, timeout, _isApplyLagging, bytes);
         bool hasExpired = expired > _resolved;
         for (; _resolved < expired && _pending.TryAbandon(out TWaiter late); _resolved++)
@@ -528,5 +539,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         }
     }
 
+    /// <summary>Boxes the struct, so that other threads can read it atomically.</summary>
     private sealed record StateBox(RaftChange Change);
 }

@@ -2,7 +2,7 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>The callbacks of <see cref="RaftSteps"/>.</summary>
+/// <summary>What <see cref="RaftSteps"/> needs from its owner.</summary>
 internal interface IStepHost
 {
     /// <summary>The timestamp for new entries, in Unix milliseconds.</summary>
@@ -12,7 +12,8 @@ internal interface IStepHost
     long Applied { get; }
 
     /// <summary>
-    /// Passes the message in a frame to the server, under the lock. The bytes are valid during the call.
+    /// Decodes a frame from a peer and passes its message to the server, under the lock. The bytes are valid only
+    /// during the call.
     /// </summary>
     /// <exception cref="FormatException">The frame is malformed or unknown. The server is unchanged.</exception>
     void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch);
@@ -44,7 +45,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Null before <see cref="Start"/>, and after <see cref="Stop"/> or a failure.</summary>
     public RaftServer? Server { get; private set; }
 
-    /// <summary>The server's log, from the start on.</summary>
+    /// <summary>The server's log; null before <see cref="Start"/>.</summary>
     public RaftLog? Log { get; private set; }
 
     /// <summary>Creates the server. Under the lock.</summary>
@@ -122,6 +123,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
             server.EntriesApplied(applied);
         }
 
+        // Evict cached entries that are applied and that no member still needs.
         Log!.ReleaseApplied(applied, server.HeldByAll);
     }
 
@@ -131,6 +133,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         host.OnStepCompleted(server);
 
         // A leader syncs entries when it sends them, not when it appends them, so that one sync covers a whole batch.
+        // Its SyncTarget is the last index that it has sent.
         if (server.Role != RaftRole.Leader || server.SyncTarget > _syncStarted)
         {
             Log!.StartSync();

@@ -8,7 +8,9 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <param name="clocks">Compares the wall clocks.</param>
 /// <param name="disk">Tracks the disk space of all members.</param>
-/// <param name="rotation">Orders the members' snapshots; null if they need not wait for each other.</param>
+/// <param name="rotation">
+/// Makes the members take their snapshots one at a time; null if they may take them simultaneously.
+/// </param>
 internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, SnapshotRotation? rotation)
 {
     /// <summary>This member's wall clock.</summary>
@@ -18,7 +20,7 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
     public PeerStatusFlags OwnFlags => (disk.IsFull ? PeerStatusFlags.DiskIsFull : PeerStatusFlags.None)
         | (rotation is { IsRequesting: true } ? PeerStatusFlags.WantsToSave : PeerStatusFlags.None);
 
-    /// <summary>The member that the leader allows to take a snapshot; 0 if all may.</summary>
+    /// <summary>The id of the member that the leader allows to take a snapshot; 0 if all may.</summary>
     public long SnapshotPermit
     {
         get => rotation?.PermittedNode ?? 0;

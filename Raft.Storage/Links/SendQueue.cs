@@ -15,8 +15,8 @@ public interface ISendTarget
 }
 
 /// <summary>
-/// The output queue of one connection. Any thread may append without waiting. One send is pending at a time, and the
-/// next takes all that was appended meanwhile, so a busy connection costs one system call per batch.
+/// The output queue of one connection. Any thread may append without waiting. Only one send is pending at a time. The
+/// next send takes everything that was appended meanwhile, so a busy connection costs one system call per batch.
 /// </summary>
 /// <remarks>
 /// The connection's PipeWriter cannot serve as the queue: it allows only one producer and no writes during a flush, but
@@ -43,7 +43,8 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
 
     private readonly Lock _lock = new();
 
-    // The order of the bytes is: _sending[_sent.._toSend], the blocks in _full, _filling[.._filled].
+    // The unsent bytes are in three places, oldest first: the buffer being sent (_sending[_sent.._toSend]), the blocks
+    // in _full, and the buffer being appended to (_filling[.._filled]).
     private readonly Queue<Block> _full = new(0);
     private byte[] _filling = [];
     private byte[] _sending = [];
@@ -235,9 +236,9 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
                 ValueTask sending = transport.SendAsync(part);
                 sentWithoutYield = sending.IsCompleted ? sentWithoutYield + part.Length : 0;
                 await sending.ConfigureAwait(false);
-                bool ends;
-                (part, ends) = OnSent(part.Length);
-                if (ends)
+                bool shouldShutDown;
+                (part, shouldShutDown) = OnSent(part.Length);
+                if (shouldShutDown)
                     transport.Shutdown();
 
                 if (sentWithoutYield >= MaxBytesWithoutYield && !part.IsEmpty)

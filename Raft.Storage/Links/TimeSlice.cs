@@ -8,22 +8,26 @@ internal struct TimeSlice
 {
     private const int Milliseconds = 5;
 
-    // Receiving, copying and storing this many bytes takes a whole slice.
+    // With this many unread bytes a connection yields at once, because processing them takes a whole slice.
     private const int MaxBytes = 1024 * 1024;
 
     // 0 until the slice has started.
     private long _startedAt;
 
-    /// <summary>Completes synchronously during the slice, and on the thread pool after it.</summary>
+    /// <summary>
+    /// Completes synchronously while the slice lasts. Once it has expired, yields to the thread pool.
+    /// </summary>
     /// <param name="unread">
-    /// The bytes that wait to be processed. The slice starts only when there are some. If idle time counted, a
-    /// connection would yield just as its request arrives, and later requests of other connections would overtake it.
+    /// The bytes that wait to be processed. With 0, the slice does not start, because idle time must not count.
+    /// Otherwise an idle connection would yield just as its next request arrives, and other connections would overtake
+    /// it.
     /// </param>
     public ValueTask YieldIfExpiredAsync(int unread) =>
         unread == 0 ? ValueTask.CompletedTask : YieldIfExpiredAsync(unread, Platform.TickCount);
 
     /// <summary>
-    /// Returns the read unchanged. If the read is still pending, the connection releases the thread, so the slice ends.
+    /// Ends the slice if a socket read is still pending, because awaiting that read releases the thread anyway. Returns
+    /// the read unchanged.
     /// </summary>
     public ValueTask<int> Track(ValueTask<int> read)
     {

@@ -10,8 +10,8 @@ namespace Raft.Storage;
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
-    // The prefix that identifies a proposal id header at the start of an entry: 16 bytes that no program writes by
-    // chance.
+    // A forwarded entry starts with a header that holds its proposal id. These 16 bytes, which no program writes by
+    // chance, begin that header.
     private static readonly byte[] ProposalMarker =
         [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
 
@@ -30,7 +30,7 @@ internal sealed class NodeMember
     /// <param name="loop">Runs its state machine.</param>
     /// <param name="snapshots">Writes and reads its snapshots.</param>
     /// <param name="logger">Receives messages for the operator.</param>
-    /// <param name="digests">Computes the digests of its state.</param>
+    /// <param name="digests">Computes the hashes of its state that members compare.</param>
     public NodeMember(
         RaftNodeOptions options, Func<INodeHost, RaftTracing, INodeNetwork> connect, ApplyLoop<StateMachineWork> loop,
         ISnapshotFormat snapshots, ILogger logger, IDigestSource? digests = null)
@@ -70,8 +70,9 @@ internal sealed class NodeMember
     public ProtocolRange Protocol => _protocol.Range;
 
     /// <summary>
-    /// Whether escaped payloads (<see cref="TokenEntry.Escape"/>) must be rejected, because a member is known to speak
-    /// an older protocol that does not understand them.
+    /// Whether escaped payloads must be rejected. A payload that happens to begin like an idempotency token header is
+    /// escaped with an extra header (<see cref="TokenEntry.Escape"/>), which members with an older protocol do not
+    /// understand.
     /// </summary>
     public bool ForbidsEscapes => !_protocol.AllowsEscapes
         && Inspect(server => _protocol.IsUpgradeBlocked(server.Configuration), false);
@@ -94,8 +95,8 @@ internal sealed class NodeMember
             ? (identity.ClusterId, identity.NodeId) : ("", 0);
 
     /// <summary>
-    /// Whether a new cluster still waits for some of its initial members. It accepts no proposal meanwhile, because the
-    /// entry would be acknowledged with only a single copy on disk.
+    /// Whether a new cluster still waits for some of its initial members. The node accepts no proposal meanwhile,
+    /// because the entry would be acknowledged with only a single copy on disk.
     /// </summary>
     public bool IsBootstrapping
     {
@@ -144,14 +145,16 @@ internal sealed class NodeMember
 
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within
-    /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>.
+    /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>. The result NotLeader means
+    /// "retry later". It is returned while this node awaits a snapshot, and for an escaped payload until the cluster's
+    /// protocol allows escapes.
     /// </summary>
     /// <param name="server">The server that the callback was given.</param>
     /// <param name="payload">The entry. The caller must not modify it afterwards.</param>
     /// <param name="request">The request to complete with the result.</param>
     public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
         TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
-        : server.NeedsSnapshot ? ProposeResult.NotLeader // wait: the snapshot could hide the entry's result
+        : server.NeedsSnapshot ? ProposeResult.NotLeader // if the snapshot covered the entry, its result would be lost
         : _protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload) ? AppendOrForward(server, payload, request)
         : ProposeResult.NotLeader;
 
@@ -306,6 +309,7 @@ internal sealed class NodeMember
 
     private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)
     {
+        // To preserve the order, a proposal must not overtake earlier ones that are still being forwarded.
         bool mustQueueAfterForwarded = _driver.Forwarding.HasProposals;
         if (!mustQueueAfterForwarded)
         {
@@ -331,9 +335,9 @@ internal sealed class NodeMember
     }
 
     /// <summary>
-    /// Appends a proposal of a follower of release 0.2.0, which sends no proposal id until it has reached all members.
-    /// The reply carries the entry's term and index, and is sent before the entry, so the follower recognizes the entry
-    /// when it applies it.
+    /// Appends a forwarded proposal that has no proposal id. A follower of release 0.2.0 sends these until it has
+    /// reached all members. The reply carries the entry's term and index, and is sent before the entry is replicated.
+    /// The follower can thus recognize its entry when applying it.
     /// </summary>
     private void AppendWithoutId(RaftServer server, int from, ref ByteReader reader, bool mayKeepFrame)
     {

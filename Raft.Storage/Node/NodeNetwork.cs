@@ -22,6 +22,7 @@ internal sealed class NodeNetwork : INodeNetwork
 
     public PeerMesh Mesh => _mesh;
 
+    /// <summary>The protocol version of a node that this one has dialed; 0 while there is no connection.</summary>
     public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { HasOutbound: true } link ? link.Version : 0;
 
     /// <summary>Starts listening.</summary>
@@ -34,6 +35,9 @@ internal sealed class NodeNetwork : INodeNetwork
 
     public void Flush() => _mesh.Flush();
 
+    /// <summary>
+    /// Registers a connection that a peer has opened. <paramref name="back"/> sends over that connection.
+    /// </summary>
     public void AddInbound(int nodeId, SendQueue back) => _mesh.AddInbound(nodeId, address: null, back);
 
     public void RemoveInbound(int nodeId, SendQueue back) => _mesh.RemoveInbound(nodeId, back);

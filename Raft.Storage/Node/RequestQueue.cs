@@ -9,9 +9,9 @@ namespace Raft.Storage;
 /// </summary>
 /// <remarks>
 /// <para>
-/// Batching: a lone caller submits its request itself. Under concurrency, submission is a work item at the tail of the
-/// thread pool's queue, after the continuations of the calls that were just answered. So their next calls share one
-/// consensus step, and one append or one round of heartbeats.
+/// Batching: a lone caller submits its request to Raft itself. With concurrent callers, submission is queued to the
+/// thread pool instead. Callers that were just answered are ahead in the pool's queue, so they add their next requests
+/// first. All these requests then share one append, or one round of heartbeats.
 /// </para>
 /// <para>
 /// Order: a proposal that the node cannot accept yet (it has no cluster, or too much is uncommitted) stays at the head
@@ -19,8 +19,8 @@ namespace Raft.Storage;
 /// </para>
 /// <para>
 /// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them
-/// all. Submission and expiry both hold the lock. Otherwise a proposal could be appended after its caller was told that
-/// nothing was done. Lock order: consensus first, then this queue.
+/// all. Submission and expiry both hold this queue's lock. Otherwise a proposal could expire, be reported as not
+/// applied, and still be appended. Lock order: the consensus lock first, then this queue's.
 /// </para>
 /// </remarks>
 internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
@@ -51,7 +51,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     // Why the head of _proposals was not accepted; null if nothing is blocked.
     private ProposeResult? _blockedBy;
     private int _batchLength;
-    private bool _wasConcurrent;
+    private bool _wasConcurrent; // whether the previous batch had more than one request
     private bool _isSubmitScheduled;
     private bool _isDeadlineTimerSet;
     private bool _isRetryTimerSet;
@@ -59,7 +59,10 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
     /// <param name="member">The replica host to which the requests are submitted.</param>
     /// <param name="options">The node's timeout and clock.</param>
-    /// <param name="tryReadLocally">Hands a local read to the state machine; false if Raft has not started yet.</param>
+    /// <param name="tryReadLocally">
+    /// Hands a local read (one that needs no confirmation from the leader) to the state machine; false if Raft has not
+    /// started yet.
+    /// </param>
     /// <param name="describeFailure">Creates the exception for a request that is abandoned.</param>
     public RequestQueue(
         NodeMember member, RaftNodeOptions options, Func<Request, bool> tryReadLocally,
@@ -88,7 +91,10 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             Request<TResult> request = _pool.TryPop(out Request? idle) ? (Request<TResult>)idle : new();
             (request.Entry, request.HasToken, request.MayBeApplied) = (entry, isIdempotent, false);
             task = request.Task;
-            request.Reset(); // last: a stopping apply loop may answer this pooled request via a stale reference
+
+            // Reset must come last, because it makes the request answerable again. An apply loop that is stopping may
+            // still hold a reference from the pooled request's previous use, and answer it at once.
+            request.Reset();
             submitsNow = Add(request, cancellation);
         }
 
@@ -114,7 +120,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         return task;
     }
 
-    /// <summary>Hands all queued requests to consensus, in one step.</summary>
+    /// <summary>Hands all queued requests to Raft, in one step (one acquisition of the consensus lock).</summary>
     public void Submit()
     {
         _member.Step(_submit);
@@ -148,6 +154,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             bool isUnknown = request is { Verdict: Verdict.Unknown, IsRead: false };
             request.MayBeApplied |= isUnknown;
+            // A proposal with an unknown outcome may have been applied, so only an idempotency token makes a retry
+            // safe. A refused request is retried unless the disk is full (NoRoom) or the entry is too large.
             bool mayRetry = isUnknown ? request.HasToken
                 : request.Reason is not (ProposeResult.NoRoom or ProposeResult.TooLarge);
             bool isExpired = request.DeadlineNode.List is null;
@@ -300,6 +308,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             while (_byDeadline.First?.Value is { } request && request.Deadline <= now)
             {
                 _byDeadline.RemoveFirst();
+                // A request that has not begun is refused. For one that has, the outcome is reported as unknown.
                 if (request.TryWithdraw())
                     request.Refuse(_blockedBy ?? ProposeResult.NotLeader);
                 else
@@ -322,6 +331,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         }
     }
 
+    /// <summary>Removes a request's deadline and its cancellation callback.</summary>
     /// <returns>False if a cancellation callback may still touch the request.</returns>
     private bool Unlink(Request request)
     {

@@ -4,9 +4,10 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the ids of the applied proposals, the
-/// results of entries with an idempotency token, and the program's state. <see cref="NodeSnapshot"/> adds the header
-/// and the checksum.
+/// Writes and reads the content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the ids of the applied
+/// proposals (for deduplication), the results of entries with an idempotency token, and the state machine's state.
+/// <see cref="NodeSnapshot"/> adds the header and the checksum. <c>durable</c> is null unless the state machine keeps
+/// its state in a database of its own, whose checkpoint index is the last entry in that database.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
     IStateMachine<TResult> machine, DurableState<TResult>? durable, TokenResults<TResult> results,
@@ -20,6 +21,7 @@ internal sealed class StateMachineSnapshots<TResult>(
 
     public long MaxLogBytes => options.MaxLogBytesAfter(replica().Snapshots.Latest.Size);
 
+    /// <summary>Why no snapshot may be taken now, or null.</summary>
     public string? BlockedReason =>
         replica().Loop.AppliedIndex < durable?.CheckpointIndex ? "the log is being replayed up to the database" : null;
 
@@ -30,6 +32,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         watchdog.Enter(StateMachineActivity.Saving);
         byte[] proposals = Proposals.Encode();
         Action<Stream> writeResults = results.Capture();
+        // The view writes a frozen copy of the state, on any thread. It is null if the state machine cannot make one.
         (Action<Stream>? view, StagingDirectory? files) =
             durable is null ? (machine.Capture(), null) : durable.Capture();
         Action<Stream> writeState = view ?? machine.Save;
@@ -78,6 +81,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         }
     }
 
+    /// <summary>Returns why a received snapshot is unusable, or null if it is intact.</summary>
     public string? Verify(Stream file, SnapshotId id)
     {
         try
@@ -103,6 +107,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
         StreamPart machineState = new(state, state.Position, state.Length - state.Position);
+        // A database is restored only if it is older than the snapshot, or its state differs from the majority's.
         if (durable is null)
             machine.Restore(machineState);
         else if (durable.CheckpointIndex < snapshot.Id.Last.Index || replica().Digests.IsDiverged)

@@ -3,16 +3,19 @@ using System.Collections.Immutable;
 
 namespace Raft.Storage;
 
-/// <summary>A key with its serialized value, or with null if the change removed it.</summary>
+/// <summary>
+/// One change of a key: its new serialized value (null for a removal), and the dictionary's version after the change.
+/// </summary>
 internal sealed record DictionaryChange(string Key, byte[]? Value, long Version);
 
 /// <summary>
 /// The replicated state of a <see cref="RaftDictionary{TValue}"/>, and its stored formats. It is immutable, so scans,
-/// watches and snapshots run beside the apply loop. Values stay serialized, so applying never runs the user's code.
+/// watches and snapshots run concurrently with the apply loop. Values stay serialized, so applying never runs the
+/// user's code.
 /// </summary>
 /// <param name="Items">The latest change of each existing key, in ordinal order of the keys.</param>
 /// <param name="History">The latest changes, with consecutive versions up to <paramref name="Version"/>.</param>
-/// <param name="HistoryBytes">The size of their keys and values.</param>
+/// <param name="HistoryBytes">The size of the keys and values in the history.</param>
 /// <param name="Version">The number of changes so far.</param>
 internal sealed record DictionaryState(
     ImmutableSortedSet<DictionaryChange> Items, ImmutableList<DictionaryChange> History, long HistoryBytes,
@@ -53,6 +56,7 @@ internal sealed record DictionaryState(
         if (reader.ReadByte() != SnapshotFormat)
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
+        // Read the items that are older than the history, then replay the history. See Write.
         DictionaryState older = Empty with { Items = Empty.Items.Union(ReadChanges(reader)) };
         return ReadChanges(reader).Aggregate(older, static (state, change) => state.With(change));
     }
@@ -87,7 +91,7 @@ internal sealed record DictionaryState(
 
         long expected = BinaryPrimitives.ReadInt64LittleEndian(command[1..]);
         string key = StrictUtf8.Encoding.GetString(command.Slice(HeaderSize, keyLength));
-        long current = Find(key)?.Version ?? 0;
+        long current = Find(key)?.Version ?? 0; // 0 if the key is absent
         bool removes = command[0] == RemoveKind;
         if ((expected != AnyVersion && expected != current) || (removes && current == 0))
             return this;
@@ -140,6 +144,7 @@ internal sealed record DictionaryState(
         while (history.Count > MaxHistoryCount || (bytes > MaxHistoryBytes && history.Count > 1))
             (history, bytes) = (history.RemoveAt(0), bytes - SizeOf(history[0]));
 
+        // The set compares only keys, so this removes the key's previous change.
         ImmutableSortedSet<DictionaryChange> others = Items.Remove(change);
         return new DictionaryState(change.Value is null ? others : others.Add(change), history, bytes, change.Version);
     }

@@ -17,6 +17,7 @@ internal readonly struct LongDouble
     /// <summary>Redis's MAX_LONG_DOUBLE_CHARS: text of this length or more is not a number.</summary>
     private const int MaxTextLength = 5 * 1024;
 
+    // A finite value is _mantissa * 2^_exponent. _infinity is 1 or -1 for an infinity, and otherwise 0.
     private readonly BigInteger _mantissa;
     private readonly int _exponent;
     private readonly int _infinity;
@@ -69,6 +70,7 @@ internal readonly struct LongDouble
 
         if (whole.IsZero)
             return true;
+        // Far out of range: avoid computing a huge power.
         if (Math.Abs(power) > 60_000)
             return false;
         value = isHex
@@ -129,6 +131,7 @@ internal readonly struct LongDouble
         return _mantissa.Sign < 0 && text != "0" ? "-" + text : text;
     }
 
+    /// <summary>Parses an unsigned number as whole * 10^power, or as whole * 2^power if it is hexadecimal.</summary>
     private static bool Scan(ReadOnlySpan<byte> text, int radix, char exponentMark, out BigInteger whole,
         out long power)
     {
@@ -137,7 +140,7 @@ internal readonly struct LongDouble
         int end = 0, digitCount = 0;
         bool seenPoint = false;
         char[] digits = new char[text.Length + 1];
-        digits[digitCount++] = '0';
+        digits[digitCount++] = '0'; // keeps BigInteger from reading a hexadecimal number as negative
         for (; end < text.Length; end++)
         {
             char c = (char)text[end];
@@ -203,6 +206,7 @@ internal readonly struct LongDouble
         return new LongDouble(negative ? -mantissa : mantissa, exponent);
     }
 
+    /// <summary>numerator / (denominator * 2^exponent), rounded to nearest even.</summary>
     private static BigInteger Quotient(BigInteger numerator, BigInteger denominator, int exponent) => exponent >= 0
         ? DivideToEven(numerator, denominator << exponent)
         : DivideToEven(numerator << -exponent, denominator);

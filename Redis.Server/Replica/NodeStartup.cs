@@ -46,8 +46,8 @@ internal sealed class NodeStartup(
     }
 
     /// <summary>
-    /// Bootstraps a cluster of this node alone. Data that a Redis or another cluster has left in the directory is
-    /// imported, and is saved in the first snapshot before any node can join. Called on the apply thread.
+    /// RAFT.CLUSTER INIT: bootstraps a cluster of this node alone. Data that a Redis or another cluster has left in the
+    /// directory is imported, and is saved in the first snapshot before any node can join. Called on the apply thread.
     /// </summary>
     /// <returns>The cluster's id, once the bootstrap is durable.</returns>
     public async Task<string> InitAsync(string? clusterId)
@@ -97,6 +97,8 @@ internal sealed class NodeStartup(
         {
             ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
+            // A crash may have interrupted INIT, the bootstrap of a cluster. Its import of a Redis's data may be
+            // repeated as long as the log has no writes and no other member.
             bool mayImport = ClusterBootstrap.MayImport(log);
             bool hasData = files.Snapshots.Exists
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
@@ -104,7 +106,7 @@ internal sealed class NodeStartup(
                 hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
             StartServer(snapshot);
             await membership.VerifyIdentityAsync().ConfigureAwait(false);
-            bool isImport = hasData && snapshot is null;
+            bool isImport = hasData && snapshot is null; // the data was not a snapshot of this cluster
             if (files.Identity.IsFounding || isImport)
                 await bootstrap.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
 
@@ -125,6 +127,7 @@ internal sealed class NodeStartup(
         }
         catch (Exception exception)
         {
+            // If Raft could not start, the node may be able to join its cluster again as a new member.
             bool canRejoin = !consensus.IsStarted
                 && await membership.CanRejoinAsync(exception, options.Raft.ElectionTimeout).ConfigureAwait(false);
             fail(canRejoin ? new RejoinException(exception) : exception);

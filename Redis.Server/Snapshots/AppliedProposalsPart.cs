@@ -2,7 +2,10 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>Saves and restores the deduplication state: the latest applied proposal of each node.</summary>
+/// <summary>
+/// The part of a snapshot that keeps a resent proposal from being applied twice. It holds the latest applied proposal
+/// of each session (one run of a node's process).
+/// </summary>
 internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapshotPart
 {
     private const string Field = "raft-proposals";
@@ -14,8 +17,8 @@ internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapsh
     }
 
     /// <summary>
-    /// Adds nothing to the digest that members compare. Snapshots of release 0.2.0 hold fewer sessions, so this state
-    /// may legitimately differ between upgraded members.
+    /// Adds nothing to the digest, the hash that members compare to detect divergence. Release 0.2.0 saved fewer
+    /// sessions in its snapshots, so after an upgrade this state may legitimately differ between members.
     /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {

@@ -16,13 +16,14 @@ internal sealed class RdbSnapshots(
     private const int SliceBytes = 64 * 1024;
 
     /// <summary>
-    /// The log size that triggers a snapshot. It grows with the stored RAFT.ONCE replies, which every snapshot holds
-    /// and whose number grows with the request rate. With a fixed limit, the snapshot cost per request would grow with
-    /// that rate too.
+    /// The log size that triggers a snapshot. Every snapshot includes the replies stored for retries of idempotent
+    /// requests (RAFT.ONCE), so a higher request rate makes snapshots larger. The limit grows with those replies, which
+    /// keeps the snapshot cost per request from growing too.
     /// </summary>
     public long MaxLogBytes =>
         long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
 
+    /// <summary>An upper bound for the size of the next snapshot: the memory in use, plus a quarter.</summary>
     public long MaxSnapshotBytes => context.Databases.UsedMemory / 4 * 5;
 
     public AppliedProposals Proposals => context.Proposals;
@@ -47,6 +48,7 @@ internal sealed class RdbSnapshots(
         return new SnapshotCapture(file => Write(view, sink, keys, file), IsConcurrent: true, Release: view.Dispose);
     }
 
+    /// <summary>Returns why a received snapshot is rejected, or null if it is accepted.</summary>
     public string? Verify(Stream file, SnapshotId id)
     {
         if (!options.Raft.Failures.SnapshotDisableLoad)
@@ -61,8 +63,9 @@ internal sealed class RdbSnapshots(
     public void OnLoaded(RaftSnapshot snapshot) => applyLoop.OnSnapshotInstalled(snapshot);
 
     /// <summary>
-    /// Stops a script from waiting for the log entry with the result of a node-local command. The received snapshot may
-    /// cover that entry, which would then never arrive.
+    /// Called when the leader's snapshot has arrived. A running script may have called a command whose result depends
+    /// on the node, and be waiting for the log entry that supplies the result. The snapshot may cover that entry, which
+    /// would then never arrive, so the wait is abandoned.
     /// </summary>
     public void OnReceived() => applyLoop.ScriptAnswers.Abandon();
 
@@ -150,7 +153,7 @@ internal sealed class RdbSnapshots(
     }
 
     /// <summary>
-    /// Simulates rdb-key-save-delay. The option is read again and again, so that a test can end the wait.
+    /// Simulates rdb-key-save-delay. The option is polled, so that a test can end the wait.
     /// </summary>
     private void DelayPerKey(long keys)
     {

@@ -1,7 +1,8 @@
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// A node that works on a data directory without listening or connecting to peers. The host implements it.
+/// A node that works on a data directory without listening or connecting to peers. Offline tools such as <c>recover</c>
+/// use it.
 /// </summary>
 internal interface IIsolatedNode : IDisposable
 {
@@ -22,7 +23,7 @@ internal interface IIsolatedNode : IDisposable
     /// <exception cref="Raft.Storage.StorageException">The directory is in use or damaged.</exception>
     Task OpenAsync();
 
-    /// <summary>Forces a configuration of this node alone, applies the whole log, and writes a snapshot.</summary>
+    /// <summary>Makes this node the only member by force, applies the whole log, and writes a snapshot.</summary>
     /// <exception cref="Raft.Storage.StorageException">
     /// The log cannot be applied, or the snapshot cannot be written.
     /// </exception>

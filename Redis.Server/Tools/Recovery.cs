@@ -19,6 +19,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
 
     private TextWriter Output => context.Output;
 
+    /// <summary>The file that exists while this node's data is known to differ from the majority's.</summary>
     private string DivergenceMarker => Path.Combine(options.Directory, StateDigests.MarkerFileName);
 
     private static void Define(SubcommandSyntax syntax)
@@ -194,6 +195,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         return aside;
     }
 
+    /// <summary>The node's snapshot, metadata and log files in a directory.</summary>
     private string[] FilesIn(string directory) =>
     [
         .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name

@@ -1,6 +1,9 @@
 namespace Redis.Server.Tools;
 
-/// <summary>Detects changes of leader and of reachability among the nodes of a group.</summary>
+/// <summary>
+/// Detects changes of leader and of reachability among the nodes of a Raft group, so that <see cref="LocalCluster"/>
+/// can print them.
+/// </summary>
 internal sealed class RoleChanges
 {
     private readonly Dictionary<int, int> _ports;
@@ -23,9 +26,9 @@ internal sealed class RoleChanges
         _answered[node] = answers;
         if (info is { IsLeader: true } && info.Term > _leaderTerm)
         {
-            bool first = _leaderTerm == 0;
+            bool isFirstLeader = _leaderTerm == 0;
             _leaderTerm = info.Term;
-            return first ? null : $"node {node} (port {_ports[node]}) leads now, in term {info.Term}";
+            return isFirstLeader ? null : $"node {node} (port {_ports[node]}) leads now, in term {info.Term}";
         }
         if (answers == answered)
             return null;

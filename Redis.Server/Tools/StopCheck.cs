@@ -1,8 +1,9 @@
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// Decides the result of status --can-stop. Stopping a node is refused only if it would cost the majority now, and
-/// waiting until more voters are ready would avoid that outage.
+/// Decides the result of status --can-stop. Stopping a voter is refused if too few of the other voters are ready to
+/// form a majority. It is allowed anyway if waiting cannot help: the cluster has at most two voters, or has already
+/// lost its majority.
 /// </summary>
 internal static class StopCheck
 {

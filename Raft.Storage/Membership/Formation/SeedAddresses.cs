@@ -1,9 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Caches the addresses that the seeds resolve to, for finding members that have moved. A DNS name with several
-/// addresses is replaced by those addresses, because dialing the name would always reach the same node, usually this
-/// one. Thread-safe.
+/// Caches the DNS resolution of the seeds (the configured addresses of the cluster's nodes). It is used to find members
+/// whose address has changed. A DNS name with several addresses is replaced by those addresses, because dialing the
+/// name would always reach the same node, usually this one. Thread-safe.
 /// </summary>
 /// <param name="seeds">The configured addresses.</param>
 /// <param name="resolve">Returns all addresses that a seed resolves to.</param>
@@ -14,7 +14,7 @@ internal sealed class SeedAddresses(
     private const int MaxAgeMilliseconds = 1000;
 
     private volatile IReadOnlyList<string>? _resolved;
-    private long _nextLookup;
+    private long _nextLookup; // when the result goes stale; long.MaxValue while a lookup is running
 
     /// <summary>
     /// Returns the result of the last lookup. If the result is stale, starts another lookup in the background.

@@ -1,8 +1,8 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Bootstrapping from a list of addresses. Only the first node bootstraps, and only after every listed node, including
-/// itself, has replied that it is waiting.
+/// Decides when to bootstrap a cluster from a configured list of addresses, the seeds. Only the first seed bootstraps,
+/// and only after every seed, including itself, has replied that it has no cluster and is waiting.
 /// </summary>
 /// <remarks>
 /// A majority of replies would not be enough. Suppose the cluster consists of the first node and one other so far, and
@@ -17,9 +17,10 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
 
     public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation) => Task.FromResult(_seeds);
 
+    /// <summary>Returns why this node must not bootstrap yet, or null if it may.</summary>
     public string? GetWaitReason(IReadOnlyList<SeedReply> replies)
     {
-        SettingNames terms = context.SettingNames;
+        SettingNames names = context.SettingNames;
         string own;
         try
         {
@@ -32,15 +33,15 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
 
         if (!_seeds.Any(seed => HostPort.AreSame(seed, own)))
         {
-            return $"no node of {terms.Seeds} belongs to a cluster, and this node is not listed, so it can only join. "
-                + $"To bootstrap one, {terms.Seeds} must also contain this node's own {terms.Address}, spelled "
+            return $"no node of {names.Seeds} belongs to a cluster, and this node is not listed, so it can only join. "
+                + $"To bootstrap one, {names.Seeds} must also contain this node's own {names.Address}, spelled "
                 + $"exactly '{own}'";
         }
 
         if (!HostPort.AreSame(_seeds[0], own))
         {
-            return $"{_seeds[0]} bootstraps the cluster once all nodes of {terms.Seeds} are waiting. {terms.Seeds} "
-                + $"must be the same on all of them, and spell each address exactly as the {terms.Address} of that "
+            return $"{_seeds[0]} bootstraps the cluster once all nodes of {names.Seeds} are waiting. {names.Seeds} "
+                + $"must be the same on all of them, and spell each address exactly as the {names.Address} of that "
                 + "node";
         }
 
@@ -48,11 +49,12 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
         if (obstacles.Length > 0)
             return string.Join("; ", obstacles);
 
+        // Instance is a random id of a node's process, which reveals who has really answered at an address.
         if (replies[0].State!.Instance != context.Instance)
-            return $"{_seeds[0]} leads to another node: {terms.Address} is not this node's";
+            return $"{_seeds[0]} leads to another node: {names.Address} is not this node's";
 
         return replies.DistinctBy(reply => reply.State!.Instance).Count() < replies.Count
-            ? $"several addresses of {terms.Seeds} lead to the same node"
+            ? $"several addresses of {names.Seeds} lead to the same node"
             : null;
     }
 

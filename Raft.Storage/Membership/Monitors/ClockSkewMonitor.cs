@@ -11,7 +11,8 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
 {
     private const int ChecksBetweenAttempts = 10;
 
-    // A single failed check is ignored: after a pause of the process, queued replies make the clock look wrong too.
+    // A single failed check is ignored. After this process was paused, the replies that queued up carry old timestamps,
+    // which make a correct clock look wrong.
     private const int ChecksBeforeAttempt = 2;
 
     private int _failedChecks;
@@ -19,6 +20,7 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
     /// <summary>Call about once a second.</summary>
     public void Check()
     {
+        // Correction is the majority's time minus this node's, in milliseconds; 0 within the tolerance.
         _failedChecks = context.IsLeader && context.Replica.Clocks.Correction != 0 ? _failedChecks + 1 : 0;
         if (_failedChecks % ChecksBetweenAttempts == ChecksBeforeAttempt)
             TransferLeadership();

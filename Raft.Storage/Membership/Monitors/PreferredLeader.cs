@@ -9,8 +9,9 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// Every transfer pauses writes, so a preferred node that keeps crashing or resigning must not get leadership back at
-/// once. The period doubles whenever that node loses its leadership or a transfer to it fails, and is reset when it has
-/// led for a long time. Every node counts the doublings, because any of them may be the next leader.
+/// once. The probation period doubles whenever that node loses its leadership or a transfer to it fails. The period is
+/// reset once the node has led for ten minutes. Every node counts the doublings, because any of them may be the next
+/// leader.
 /// </remarks>
 internal sealed class PreferredLeader(MembershipContext context)
 {
@@ -69,6 +70,7 @@ internal sealed class PreferredLeader(MembershipContext context)
     private bool IsHealthy(RaftStatus status, Member preferred) =>
         preferred.CanLead()
         && status is { IsConfigurationCommitted: true, IsTransferring: false }
+        // IsWiped and HasForgotten: the peer has lost its disk, or entries that it had acknowledged.
         && status.Peers.FirstOrDefault(peer => peer.Id == preferred.Id) is { IsWiped: false, HasForgotten: false } peer
         && peer.Silence < context.SilenceLimit
         && peer.Match >= _committedAtLastCheck

@@ -7,23 +7,24 @@ namespace Redis.Server.Engine;
 /// </summary>
 /// <remarks>
 /// Exp, Log and Pow are computed to about 65 bits and rounded once, so they almost always equal glibc's. Log10 and the
-/// hyperbolic functions use the same identities as glibc, so that they too match glibc's results. The results are part
-/// of <see cref="GroupVersion.PortableMath"/>: changing any bit needs a new group version.
+/// hyperbolic functions use the same identities as glibc, so that they too match glibc's results. Replicas of different
+/// releases must agree too, so changing any bit of a result needs a new feature level (<see cref="GroupVersion"/>). The
+/// extra precision comes from <see cref="DoubleDouble"/>, a number held as the sum of two doubles, High and Low.
 /// </remarks>
 internal static class PortableExponentials
 {
-    // The number of table entries per power of two, and per unit of a logarithm's argument.
+    // The resolution of the two lookup tables, Powers and Logarithms.
     private const int PowerSteps = 64;
     private const int LogSteps = 128;
 
-    // Beyond the first limit, e^x overflows or is zero. Beyond the second, e^-x is negligible compared with e^x.
+    // If |x| exceeds ExponentLimit, e^x overflows or is zero. Above Saturation, e^-x is negligible next to e^x.
     private const double ExponentLimit = 800;
     private const double Saturation = 22;
 
     private static readonly DoubleDouble Ln2 = new(0.6931471805599453, 2.3190468138462996e-17);
     private static readonly DoubleDouble PowerStep = new(Ln2.High / PowerSteps, Ln2.Low / PowerSteps);
 
-    // 2^(i/64), and log(0.75 + i/128).
+    // Powers[i] is 2^(i/64), and Logarithms[i] is log(0.75 + i/128).
     private static readonly DoubleDouble[] Powers =
         [.. Enumerable.Range(0, PowerSteps).Select(i => ExpSeries(PowerStep * i))];
 
@@ -42,6 +43,7 @@ internal static class PortableExponentials
         if (!(x > 0 && double.IsFinite(x)))
             return Log(x);
 
+        // log10(2^n * m) = n * log10(2) + log(m) / ln(10), where log10(2) is Log2High + Log2Low.
         int exponent = Math.ILogB(x) + (x < 1 ? 1 : 0);
         return (exponent * Log2Low) + (InverseLn10 * Log(Math.ScaleB(x, -exponent))) + (exponent * Log2High);
     }
@@ -120,7 +122,8 @@ internal static class PortableExponentials
         if (exponent > -1022 || Math.ScaleB(value.High, exponent + 1022) >= 1)
             return Math.ScaleB(value.High, exponent);
 
-        // A subnormal result has fewer bits. Adding 1 rounds at its last place, so that it is rounded only once.
+        // A subnormal result has fewer bits, so scaling value.High would round a second time. Instead, scale the value
+        // to below 1 and add 1. That sum is rounded once, at exactly the subnormal's last bit.
         double unit = Math.ScaleB(1, exponent + 1022);
         return Math.ScaleB(((value * unit) + 1).High - 1, -1022);
     }
@@ -132,19 +135,25 @@ internal static class PortableExponentials
         return (power + -1 + (power * rest)).High;
     }
 
-    /// <summary>e^x = 2^Exponent * Power * (1 + Excess), where Excess is below 2^-7.</summary>
+    /// <summary>
+    /// Range reduction: splits x so that e^x = 2^Exponent * Power * (1 + Excess), where Excess is below 2^-7.
+    /// </summary>
     private static (DoubleDouble Power, DoubleDouble Excess, int Exponent) ReduceExp(DoubleDouble x)
     {
         int steps = (int)Math.Round(x.High / PowerStep.High);
         DoubleDouble r = x - (PowerStep * steps);
         double h = r.High;
+        // The Taylor series of e^r - 1, from its cubic term on.
         double tail = h * h * h
             * ((1.0 / 6) + (h * ((1.0 / 24) + (h * ((1.0 / 120) + (h * ((1.0 / 720) + (h / 5040))))))));
         int index = steps & (PowerSteps - 1);
         return (Powers[index], r + (r * new DoubleDouble(h / 2, r.Low / 2)) + tail, (steps - index) / PowerSteps);
     }
 
-    /// <summary>log(2^n * m) = n log 2 + log c + 2 atanh((m - c) / (m + c)), for the table point c next to m.</summary>
+    /// <summary>
+    /// The logarithm in extended precision. With x = 2^n * m, and c the table point nearest to m: log x = n log 2 + log
+    /// c + 2 atanh((m - c) / (m + c)).
+    /// </summary>
     private static DoubleDouble WideLog(double x)
     {
         int exponent = Math.ILogB(x);
@@ -160,6 +169,7 @@ internal static class PortableExponentials
         return (Ln2 * exponent) + Logarithms[index] + new DoubleDouble(2 * atanh.High, 2 * atanh.Low);
     }
 
+    /// <summary>e^x by its Taylor series, for building the table.</summary>
     private static DoubleDouble ExpSeries(DoubleDouble x)
     {
         DoubleDouble sum = 1;
@@ -169,6 +179,7 @@ internal static class PortableExponentials
         return sum;
     }
 
+    /// <summary>log x by the series of 2 atanh((x - 1) / (x + 1)), for building the table.</summary>
     private static DoubleDouble LogSeries(double x)
     {
         DoubleDouble s = (DoubleDouble)(x - 1) / (x + 1);

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The replicated state, and the environment of the command that is running. Whatever a command can observe here while
-/// an entry is applied is the same on every replica.
+/// What every command handler receives: the replicated state, and the environment of the running command. A command
+/// runs either as part of a Raft log entry, on every replica, or as a read, on one node. Whatever a command can observe
+/// here while an entry is applied is the same on every replica.
 /// </summary>
 internal sealed class CommandContext
 {
@@ -53,10 +54,10 @@ internal sealed class CommandContext
     /// <summary>The replicated users.</summary>
     public ReplicatedUsers Users { get => field ??= new ReplicatedUsers(Table, static _ => { }); set; }
 
-    /// <summary>The kinds of entries that modules add, by the first byte of their payload.</summary>
+    /// <summary>The kinds of log entries that modules define, keyed by the first byte of their payload.</summary>
     public Dictionary<byte, EntryKind> EntryKinds { get; } = [];
 
-    /// <summary>Called while the first entry of a leader is applied.</summary>
+    /// <summary>Called while the first entry of a new term is applied.</summary>
     public Action? TermBegan { get; set; }
 
     /// <summary>Called while an entry that raises <see cref="Version"/> is applied.</summary>
@@ -80,12 +81,12 @@ internal sealed class CommandContext
     /// <summary>Set by a module that can make the data read-only; null without one.</summary>
     public IWriteGuard? WriteGuard { get; set; }
 
-    /// <summary>Whether entries delete expired keys that no command touches.</summary>
+    /// <summary>Whether applying an entry also deletes expired keys that no command has accessed.</summary>
     public bool ExpiresActively => Options.ExpiresActively && !IsReplica;
 
     /// <summary>
-    /// The next cluster time at which a key expires or a blocked command times out; long.MaxValue if there is none.
-    /// Both events change the state, so a log entry must be proposed at that time.
+    /// The next cluster time (the leader's timestamp in an entry) at which a key expires or a blocked command times
+    /// out; long.MaxValue if there is none. Both events change the state, so a log entry must be proposed at that time.
     /// </summary>
     public long NextDueTime =>
         Math.Min(Databases.Blocked.NextDueTime, ExpiresActively ? Databases.EarliestExpiry : long.MaxValue);
@@ -148,25 +149,26 @@ internal sealed class CommandContext
     public bool NeedsWriteBack { get; set; }
 
     /// <summary>
-    /// Whether the running read may be proposed as a log entry. True only on the leader, and not when the read is being
-    /// repeated.
+    /// Whether the running read may be proposed as a log entry. True only on the leader, and only on the read's first
+    /// run (see <see cref="WillRunAgain"/>).
     /// </summary>
     public bool MayWriteBack => Databases.LeaderClock > 0 && !SkipsWriteBack;
 
     /// <summary>
-    /// Set for reads on a follower. Such a read may wait for an entry that advances cluster time, but is never proposed
-    /// as an entry itself.
+    /// Set for reads on a follower, which are never proposed as entries. They may still wait for another entry to
+    /// advance cluster time.
     /// </summary>
     public bool SkipsWriteBack { get; set; }
 
     /// <summary>
-    /// Whether the running read will be discarded and repeated. Either a log entry must first expire a key or store the
-    /// read's result, or the reply is too long for a network thread and the dedicated apply thread must build it.
+    /// Whether the running read will be discarded and repeated. There are three causes: the read found an expired key,
+    /// which a log entry must remove first; it has a result to store (<see cref="NeedsWriteBack"/>); or its reply is
+    /// too long to build on a network thread, and is left to the apply thread.
     /// </summary>
     public bool WillRunAgain =>
         Reply.IsDeferred || (Databases.LeaderClock > 0 && (Databases.SawExpiredKey || NeedsWriteBack));
 
-    /// <summary>The keys that the client of a read watches; null if the client cannot watch keys.</summary>
+    /// <summary>During a read, the client's WATCHed keys; null if the client cannot watch keys.</summary>
     public WatchSet? Watches { get; set; }
 
     /// <summary>
@@ -176,7 +178,7 @@ internal sealed class CommandContext
     public ICaller? Caller { get; set; }
 
     /// <summary>
-    /// Records denials of <see cref="Caller"/> in the ACL log of the client's node; null if the client is connected to
+    /// Records in this node's ACL log when <see cref="Caller"/> is denied access; null if the client is connected to
     /// another node.
     /// </summary>
     public IAclErrorObserver? DenialObserver { get; set; }
@@ -219,10 +221,9 @@ internal sealed class CommandContext
     public bool RepliesToScript { get; set; }
 
     /// <summary>
-    /// Random numbers that only affect the reply. A node skips building a reply that none of its clients will read, so
-    /// nodes may draw different amounts of numbers. They therefore draw from a copy of <see cref="Random"/>, which
-    /// leaves later commands of the entry unaffected. Only a reply that every node builds in full, such as a reply to a
-    /// script, uses <see cref="Random"/> itself.
+    /// Random numbers that affect only the reply. Normally only the client's node builds the reply. If it drew from
+    /// <see cref="Random"/>, later commands of the entry would get different numbers there than on the other nodes, so
+    /// it draws from a copy. The exception is a reply to a script that every node builds in full.
     /// </summary>
     public DeterministicRandom RandomForReply => RepliesToScript && !Once.MayTruncate(Reply) ? Random : Random.Copy();
 
@@ -276,8 +277,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// Starts a read on the state that entry <paramref name="at"/> left. Reads are not repeated on other nodes, so each
-    /// has a seed of its own.
+    /// Starts a read of the state as of entry <paramref name="at"/>. A read runs on one node only, so each read can
+    /// have its own random seed.
     /// </summary>
     public void BeginRead(EntryPosition at, long time)
     {

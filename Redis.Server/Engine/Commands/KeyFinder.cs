@@ -10,8 +10,8 @@ internal static class KeyFinder
 {
     /// <summary>
     /// Adds the command's keys to <paramref name="keys"/>. Returns false if the arguments do not fit the
-    /// specifications. Callers that affect replicated state must pass the group's <paramref name="version"/>, so that
-    /// they agree with older members.
+    /// specifications. Older releases find some keys differently. A caller that affects replicated state must therefore
+    /// pass as <paramref name="version"/> the feature level that all members support.
     /// </summary>
     public static bool TryFind(Command command, CommandArgs args, List<KeyPosition> keys,
         int version = GroupVersion.Newest)
@@ -55,6 +55,8 @@ internal static class KeyFinder
         long last;
         if (spec.Find == FindKeys.Range)
         {
+            // A negative LastKey counts back from the end of the arguments or, with a Limit, from the end of the first
+            // 1/Limit of the remaining arguments.
             last = spec.LastKey >= 0 ? first + spec.LastKey
                 : spec.Limit == 0 ? args.Count + spec.LastKey
                 : first + (args.Count - first) / spec.Limit + spec.LastKey;

@@ -69,10 +69,12 @@ internal enum FindKeys
 /// <summary>A Redis 7 key specification: locates some of a command's keys among its arguments.</summary>
 internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
 {
-    /// <summary>Position of the first key (Index), or of the count (KeyNum).</summary>
+    /// <summary>
+    /// For <see cref="BeginSearch.Index"/>: the position of the first key or, if the keys are counted, of the count.
+    /// </summary>
     public int Position { get; init; }
 
-    /// <summary>The word before the first key (Keyword).</summary>
+    /// <summary>For <see cref="BeginSearch.Keyword"/>: the keyword that precedes the first key.</summary>
     public string Word { get; init; } = "";
 
     /// <summary><see cref="Word"/> as ASCII bytes.</summary>
@@ -83,19 +85,25 @@ internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
     /// </summary>
     public int StartFrom { get; init; }
 
-    /// <summary>Range: the last key, relative to the first; negative: from the end of the arguments.</summary>
+    /// <summary>
+    /// For <see cref="FindKeys.Range"/>: the offset of the last key from the first. A negative value counts from the
+    /// end, so -1 is the last argument.
+    /// </summary>
     public int LastKey { get; init; }
 
     /// <summary>Distance from key to key.</summary>
     public int Step { get; init; } = 1;
 
-    /// <summary>Range with LastKey -1: keys are the first 1/Limit of the rest (0 and 1: all).</summary>
+    /// <summary>
+    /// If <see cref="LastKey"/> is -1: only the first 1/Limit of the remaining arguments are keys. XREAD uses 2,
+    /// because as many ids follow its keys. With 0 or 1, all are keys.
+    /// </summary>
     public int Limit { get; init; }
 
-    /// <summary>KeyNum: the offset of the key count from <see cref="Position"/>.</summary>
+    /// <summary>For <see cref="FindKeys.KeyNum"/>: the offset of the key count from <see cref="Position"/>.</summary>
     public int CountAt { get; init; }
 
-    /// <summary>KeyNum: the offset of the first key from <see cref="Position"/>.</summary>
+    /// <summary>For <see cref="FindKeys.KeyNum"/>: the offset of the first key from <see cref="Position"/>.</summary>
     public int FirstKey { get; init; }
 }
 

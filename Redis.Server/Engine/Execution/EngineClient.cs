@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The client whose request runs. Only the client's own node knows it, so nothing here may influence replicated state.
+/// What the command engine knows about the client whose request is running. This object exists only on the node that
+/// the client is connected to, so nothing here may influence replicated state.
 /// </summary>
 internal abstract class EngineClient
 {
@@ -24,12 +25,12 @@ internal abstract class EngineClient
     public abstract IDenialObserver DenialObserver { get; }
 
     /// <summary>
-    /// The original request at a position of the running transaction, if the log holds a placeholder for it because it
-    /// may contain a password.
+    /// Returns the original of a request in the running transaction. A request that may contain a password is kept out
+    /// of the Raft log, which holds a placeholder instead. Null for any other request.
     /// </summary>
     public abstract byte[]? UnloggedRequestAt(int position);
 
-    /// <summary>Runs a node-local command that was queued by MULTI.</summary>
+    /// <summary>Runs a command that MULTI has queued, and that runs only on this node.</summary>
     public abstract void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);
 }
 

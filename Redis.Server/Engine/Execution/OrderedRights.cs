@@ -1,15 +1,20 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Checks a request's ACL permissions again when it is applied, if the replicated users have changed since the
-/// receiving node checked them. Without this, a node that has not applied an acknowledged revocation yet would let the
-/// user go on reading and writing. The check uses only replicated state, so all nodes agree. Apply thread only.
+/// Checks a request's ACL permissions again when it is applied, if the replicated ACL users have changed since the
+/// receiving node checked the request. Suppose a user's rights were revoked, but that node has not applied the change
+/// yet: without the second check, the user could go on reading and writing there. The check uses only replicated state,
+/// so all nodes agree. Apply thread only.
 /// </summary>
 internal sealed class OrderedRights(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+
+    // The user to check; null if no check is needed. If _user is set and _rights is null, the user was deleted.
     private string? _user;
     private AclRights? _rights;
+
+    // The client was let in without a password, by a node that had not yet learned that a password is required.
     private bool _isLockedOut;
 
     /// <summary>Whether the next request has to pass <see cref="Allows"/>.</summary>
@@ -20,7 +25,10 @@ internal sealed class OrderedRights(CommandContext context)
     /// </summary>
     public void Reset() => _user = null;
 
-    /// <summary>Notes the user of the next request. Scripts and SORT run with that user's current rights.</summary>
+    /// <summary>
+    /// Decides whether the next request needs a second check. If it does, scripts and SORT, which check permissions
+    /// while they run, also get the user's current rights.
+    /// </summary>
     public void Prepare(in RequestUser user)
     {
         _isLockedOut = context.Users.LocksOut(user.AdmittedAt);
@@ -28,6 +36,7 @@ internal sealed class OrderedRights(CommandContext context)
             return;
 
         string name = AclText.Decode(user.Name);
+        // IsShared: the user was in the replicated state when the request was first checked.
         if (!context.Users.TryFind(name, out _rights) && (!user.IsShared || name == AclUser.DefaultName))
             return; // a user of the node's own configuration, which no entry has changed
 
@@ -64,13 +73,16 @@ internal sealed class OrderedRights(CommandContext context)
 
     private string? RefusalOf(CommandArgs args, bool isTransaction, IDenialObserver? observer)
     {
+        // RefusalCommand only replies with an error, so it needs no permission.
         if (context.Table.Lookup(args) is not { } command || RefusalCommand.Rows.Contains(command))
             return null;
 
+        // An internal log command is checked as the client command that it replaces.
         Command called = command.Form?.ClientCommand ?? command;
         AclDenial denial = _rights!.Check(called, args, context.Version);
         if (!denial.IsDenied)
         {
+            // RAFT.ONCE (an idempotent request) wraps another command, which must be allowed too.
             return OnceCommand.WrapsCommand(command, args)
                 ? RefusalOf(OnceCommand.Unwrap(command, args), isTransaction, observer) : null;
         }

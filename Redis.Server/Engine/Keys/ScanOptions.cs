@@ -42,21 +42,25 @@ internal readonly ref struct ScanOptions
     }
 
     /// <summary>
-    /// Parses a cursor like Redis's string2ull, which falls back to strtoull and so accepts leading spaces and a sign.
+    /// Parses a cursor. Returns false after replying with an error. Like Redis's string2ull, this accepts leading
+    /// spaces and a sign.
     /// </summary>
     public static bool TryParseCursor(CommandContext context, ReadOnlySpan<byte> text, out ulong cursor)
     {
         cursor = 0;
-        bool isNumber = Numbers.TryParseInteger(text, out long number);
-        bool is70 = context.Reply.UsesRedis70Format; // Redis 7.0's strtoul accepts a sign or an empty text
-        ReadOnlySpan<byte> digits = is70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
+        bool isInt64 = Numbers.TryParseInteger(text, out long number);
+        bool isRedis70 = context.Reply.UsesRedis70Format; // Redis 7.0's strtoul accepts a sign or an empty text
+        ReadOnlySpan<byte> digits = isRedis70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
         bool isNegative = digits.Length > 0 && digits[0] == '-';
         digits = digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+' ? digits[1..] : digits;
-        bool isValid = is70 ? text.IsEmpty || digits.Length > 0 : digits.Length > 0 && !(isNumber && number < 0);
+        // string2ull rejects a well-formed negative integer. Other texts with a minus sign, such as " -1", reach its
+        // strtoull fallback, which negates them modulo 2^64.
+        bool isValid = isRedis70 ? text.IsEmpty || digits.Length > 0
+            : digits.Length > 0 && !(isInt64 && number < 0);
         foreach (byte b in digits)
         {
             ulong digit = (ulong)(b - '0');
-            isValid = isValid && digit <= 9 && cursor <= (ulong.MaxValue - digit) / 10;
+            isValid = isValid && digit <= 9 && cursor <= (ulong.MaxValue - digit) / 10; // no overflow
             cursor = unchecked(cursor * 10 + digit);
         }
 

@@ -1,10 +1,12 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The fingerprint of a request, which detects a token that is reused for a different request.</summary>
+/// <summary>
+/// The fingerprint of a request: a hash that detects when a client reuses an idempotency token for a different request.
+/// </summary>
 /// <param name="Value">The fingerprint stored with the reply.</param>
 /// <param name="Legacy">
-/// The fingerprint used before <see cref="GroupVersion.StrictTokens"/>, so that a retry still finds its reply after an
-/// upgrade.
+/// The fingerprint as older releases computed it (before <see cref="GroupVersion.StrictTokens"/>). It lets a retry find
+/// a reply that was stored before an upgrade.
 /// </param>
 internal readonly record struct RequestFingerprint(ulong Value, ulong Legacy)
 {

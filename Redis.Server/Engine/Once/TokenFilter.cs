@@ -6,10 +6,10 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class TokenFilter
 {
-    private const ulong Spread = 0x9E3779B97F4A7C15;
+    private const ulong Spread = 0x9E3779B97F4A7C15; // 2^64 / golden ratio, for multiplicative hashing
     private const int TokensPerWord = 2;
 
-    // The low hash bits are ignored: StoredReplyBlock does not store them, so a rebuild could not use them.
+    // The low 16 bits of a hash are ignored. The filter is rebuilt from stored hashes, which lack those bits.
     private const int UnusedBits = 16;
 
     private readonly ulong[] _words;
@@ -23,7 +23,7 @@ internal sealed class TokenFilter
     }
 
     /// <summary>
-    /// Whether the capacity is used up, so that the filter should be rebuilt from the remaining tokens.
+    /// Whether the capacity is used up, so that the filter should be rebuilt from the tokens that have not expired.
     /// </summary>
     public bool IsFull => _remainingCapacity <= 0;
 
@@ -45,8 +45,12 @@ internal sealed class TokenFilter
     /// <summary>Prefetches the token's word into the CPU cache.</summary>
     public void Prefetch(ulong hash) => Engine.Prefetch.Struct(ref _words[WordIndex(hash)]);
 
+    /// <summary>Scales the upper 32 bits of the hash to the number of words, without a division.</summary>
     private int WordIndex(ulong hash) => (int)(((hash >> 32) * (ulong)_words.Length) >> 32);
 
+    /// <summary>
+    /// The token's six bits within its word. C# uses only the low six bits of a 64-bit shift's count.
+    /// </summary>
     private static ulong BitsOf(ulong hash)
     {
         hash = (hash >> UnusedBits) * Spread; // each shift below uses six of the upper bits

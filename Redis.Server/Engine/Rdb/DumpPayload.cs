@@ -21,8 +21,8 @@ internal sealed class DumpPayload : IDisposable
     }
 
     /// <summary>
-    /// Whether a payload has a valid checksum and an RDB version that all members can read at the given
-    /// <see cref="GroupVersion"/>.
+    /// Whether a payload has a valid checksum and an RDB version that all members can read.
+    /// <paramref name="groupVersion"/> is the feature level that all members support.
     /// </summary>
     public static bool IsIntact(ReadOnlySpan<byte> payload, DataOptions options, int groupVersion)
     {
@@ -45,8 +45,8 @@ internal sealed class DumpPayload : IDisposable
         TryRead(payload, options, groupVersion, out value, out _);
 
     /// <summary>
-    /// Reads the value of an intact payload. On failure, <paramref name="unsupported"/> describes the value if it has a
-    /// type of Redis 8.8 or later that this server lacks.
+    /// Reads the value of an intact payload. If the value has a type that Redis 8.8 or later added and this server
+    /// lacks, returns false and sets <paramref name="unsupported"/> to the reason.
     /// </summary>
     public static bool TryRead(
         ReadOnlySpan<byte> payload, DataOptions options, int groupVersion, out RedisValue value,

@@ -4,15 +4,15 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Stores the expiry times of hash fields in RDB auxiliary fields before the key. For each hash field: time (8 bytes,
-/// little-endian), name length (4 bytes), name. Redis 7.0, which has no field expiry, ignores the auxiliary fields and
-/// still loads the hash.
+/// Writes and reads the expiry times of hash fields in an RDB file. They are stored in auxiliary (AUX) fields that
+/// precede the hash's key. Layout for each hash field: time (8 bytes, little-endian), name length (4 bytes), name.
+/// Redis 7.0, which has no field expiry, ignores the auxiliary fields and still loads the hash.
 /// </summary>
 internal sealed class HashFieldExpiries
 {
     private const int HeaderLength = 12;
 
-    // A large table becomes several auxiliary fields.
+    // The times of a large hash are split into parts of about this size, one auxiliary field each.
     private const int MaxPartLength = 64 * 1024;
 
     private readonly ArrayBufferWriter<byte> _part = new();

@@ -47,7 +47,10 @@ internal sealed record DataOptions
     /// <summary>stream-node-max-entries; 0: no limit.</summary>
     public long StreamNodeMaxEntries { get; init; } = 100;
 
-    /// <summary>stream-idmp-duration, in seconds, and stream-idmp-maxsize.</summary>
+    /// <summary>
+    /// stream-idmp-duration (seconds) and stream-idmp-maxsize: how long and how many ids of idempotent XADDs a stream
+    /// remembers.
+    /// </summary>
     public (long Duration, long MaxSize) StreamIdmp { get; init; } =
         (StreamProducers.DefaultDuration, StreamProducers.DefaultMaxSize);
 

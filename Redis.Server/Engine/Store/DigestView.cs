@@ -4,8 +4,9 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A point-in-time digest of all replicated state, computed in steps between log entries. It is used only on the apply
-/// thread, and may run at the same time as a <see cref="SnapshotView"/>.
+/// A point-in-time digest (hash) of all replicated state, which replicas compare to detect divergence. It is computed
+/// in steps between log entries. It is used only on the apply thread, and may run at the same time as a
+/// <see cref="SnapshotView"/>.
 /// </summary>
 /// <remarks>
 /// The digest is a sum over the keys, so their order does not matter. <see cref="Step"/> walks the keys by index. A key
@@ -21,12 +22,14 @@ internal sealed class DigestView
     private readonly Databases _databases;
     private readonly long _now;
     private readonly Queue<DigestSection> _sections = new();
+
+    // Each MoveNext of these iterators hashes one piece, and yields the piece's size in bytes.
     private readonly Queue<IEnumerator<int>> _pendingWork = new();
     private readonly FrozenStrings _strings = new();
     private Digest _sum;
 
     /// <summary>Captures the state. Only one view may exist at a time.</summary>
-    /// <param name="databases">The keys and the stored replies.</param>
+    /// <param name="databases">The keys, and the replies that are stored for retries of idempotent requests.</param>
     /// <param name="parts">All other replicated state.</param>
     /// <param name="now">The time of the last applied entry.</param>
     public DigestView(Databases databases, IEnumerable<ISnapshotPart> parts, long now)
@@ -79,7 +82,10 @@ internal sealed class DigestView
             keyspace.EndDigest();
     }
 
-    /// <summary>Adds a key, or freezes its value. Returns the number of bytes that were hashed.</summary>
+    /// <summary>
+    /// Hashes a key now or, if its value is large, freezes the value and queues it. Returns the number of bytes hashed
+    /// now. An <paramref name="expiry"/> of -1 means none.
+    /// </summary>
     public long AddKey(int database, KeyTable keys, int index, long expiry)
     {
         if (expiry >= 0 && expiry < _now)
@@ -89,6 +95,7 @@ internal sealed class DigestView
         key.Add(database);
         key.Add(keys.KeyAt(index));
         key.Add(expiry);
+        // Only a value that is stored apart from its key can be large.
         RedisValue outOfLine = keys.OutOfLineValueAt(index);
         if (outOfLine.FreezeString() is { } text)
         {
@@ -204,9 +211,9 @@ internal sealed class DigestView
 /// <summary>The keys of one database in a <see cref="DigestView"/>, and which of them it has added.</summary>
 /// <remarks>
 /// One bit per table index records whether the key that was at that index when the digest began has been hashed.
-/// Tracking indexes suffices although keys move: before a removal moves the last key into the gap, both keys are
-/// hashed. A new key therefore gets either an index of at least <see cref="Count"/> or one whose bit is already set,
-/// and is skipped.
+/// Removing a key moves the table's last key into the gap. Both keys are hashed before that move, so the bits of both
+/// indexes are set. A key that is added later thus gets either such an index or one of at least <see cref="Count"/>,
+/// and is skipped in both cases.
 /// </remarks>
 internal sealed class DigestSection(DigestView view, int database, KeyTable keys, ExpiryHeap expiries)
 {

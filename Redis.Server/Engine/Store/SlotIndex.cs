@@ -12,7 +12,7 @@ internal sealed class SlotIndex(KeyTable keys)
     private const int StepSize = 64;
     private const int PrefetchDistance = 8;
 
-    // As in Dict, a link is an index + 1, and 0 means none.
+    // A link is a key index + 1; 0 means none.
     private readonly int[] _heads = new int[KeySlot.Count];
     private readonly int[] _counts = new int[KeySlot.Count];
     private readonly List<Links[]> _chunks = [];
@@ -66,6 +66,8 @@ internal sealed class SlotIndex(KeyTable keys)
         bool wasIndexed = entry < _indexed;
         if (wasIndexed)
             Unlink(entry);
+        // If the last key is indexed, move its links to its new index. Otherwise link it now if it moves into the
+        // indexed range, which the incremental build will not visit again.
         if (last < _indexed)
         {
             if (entry != last)
@@ -79,13 +81,14 @@ internal sealed class SlotIndex(KeyTable keys)
     }
 
     /// <summary>
-    /// Enumerates the oldest <paramref name="count"/> keys of a slot, newest first. Counting from the oldest lets an
-    /// iteration resume without skipping a key when others were added or removed.
+    /// Enumerates the last <paramref name="count"/> keys of a slot's list, which are its oldest. A scan resumes by
+    /// passing the number of keys that it has left. New keys are inserted at the head, so the scan misses no key even
+    /// if keys were added or removed meanwhile.
     /// </summary>
     public IEnumerable<int> EnumerateOldest(int slot, int count)
     {
         int link = _heads[slot];
-        for (int passed = _counts[slot] - count; passed > 0; passed--)
+        for (int toSkip = _counts[slot] - count; toSkip > 0; toSkip--)
             link = At(link - 1).Next;
         for (; link != 0; link = At(link - 1).Next)
             yield return link - 1;
@@ -127,6 +130,7 @@ internal sealed class SlotIndex(KeyTable keys)
             At(links.Next - 1).Previous = to + 1;
     }
 
+    /// <summary>The link that points to the key with these links: the slot's head, or its predecessor's Next.</summary>
     private ref int LinkTo(int slot, in Links links) =>
         ref links.Previous == 0 ? ref _heads[slot] : ref At(links.Previous - 1).Next;
 

@@ -86,7 +86,11 @@ internal static class ClusterCommands
         handler(client, group, args, reply);
     };
 
-    /// <summary>Creates a subcommand without arguments that reports slot ownership.</summary>
+    /// <summary>
+    /// Creates a subcommand without arguments that reports slot ownership. After a restart, the reply waits until the
+    /// node has replayed its log; otherwise the node could claim slots that have since moved away. Inside MULTI it
+    /// cannot wait.
+    /// </summary>
     private static LocalCommand SlotOwnershipCommand(string name, GroupHandler handler)
     {
         return new LocalCommand(name, 2, Flags, AclCategories.None, Ask)
@@ -98,14 +102,15 @@ internal static class ClusterCommands
             },
         };
 
+        // Returns false if the reply is deferred.
         bool Ask(ClientConnection client, CommandArgs args, RespWriter reply) =>
             IsRefused(client.Services, reply) || client.Services.SlotQueryBarrier.Answer(
                 client, reply, answer => handler(client, client.Services.Host.Group, default, answer));
     }
 
     /// <summary>
-    /// Creates a subcommand about the keys of a slot. The slot index may have to be built first, in slices between
-    /// other work.
+    /// Creates a subcommand about the keys of a slot. The index of keys by slot may have to be built first. That
+    /// happens in short slices between other work, and the reply is deferred until the index is complete.
     /// </summary>
     private static LocalCommand SlotKeysCommand(string name, int arity, CommandFlags flags, GroupHandler handler)
     {
@@ -128,11 +133,11 @@ internal static class ClusterCommands
             }
 
             byte[] frame = args.Frame.ToArray();
-            Extend(client, late =>
+            Extend(client, deferredReply =>
             {
                 RequestParser parser = new();
                 parser.Parse(frame, out _);
-                answer(client, parser.Args(frame), late);
+                answer(client, parser.Args(frame), deferredReply);
             });
             return false;
         }
@@ -155,6 +160,7 @@ internal static class ClusterCommands
 
     private static SlotIndex IndexOf(ClientConnection client) => client.Services.SlotIndexer.Use();
 
+    /// <summary>Replies with an error and returns true if this node is not a cluster member yet.</summary>
     private static bool IsRefused(ClientServices services, RespWriter reply)
     {
         Admission admission = services.Host.Admission;
@@ -303,7 +309,10 @@ internal static class ClusterCommands
 
     private static bool IsSelf(in NodeView node, GroupView group) => node.Id == group.NameOf(group.Self);
 
-    /// <summary>Appends a leader's slots. The node that answers also lists its migrating and importing slots.</summary>
+    /// <summary>
+    /// Appends a leader's slots. <paramref name="topology"/> is passed only for this node's own line, which also lists
+    /// its migrating and importing slots.
+    /// </summary>
     private static void AppendSlots(StringBuilder text, ShardView shard, ITopology? topology)
     {
         foreach (SlotRange range in shard.VisibleRanges)
@@ -340,7 +349,10 @@ internal static class ClusterCommands
     private static void MyId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
         reply.BulkString(group.NameOf(group.Self));
 
-    /// <summary>CLUSTER MYSHARDID: the cluster id followed by node id 0, which no member has.</summary>
+    /// <summary>
+    /// CLUSTER MYSHARDID. A node's name is the cluster id followed by its node id. The shard's name uses node id 0,
+    /// which no member has.
+    /// </summary>
     private static void MyShardId(ClientServices services, GroupView group, CommandArgs args, RespWriter reply) =>
         reply.BulkString(group.NameOf(0));
 

@@ -3,7 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A node as CLUSTER shows it. For another group, <paramref name="IsLeader"/> marks the last known leader.
+/// A node as CLUSTER shows it. For a node of another Raft group, <paramref name="IsLeader"/> marks the last known
+/// leader.
 /// </summary>
 internal readonly record struct NodeView(string Id, string Address, bool IsLeader)
 {
@@ -15,8 +16,9 @@ internal readonly record struct NodeView(string Id, string Address, bool IsLeade
 }
 
 /// <summary>
-/// A shard group as the CLUSTER commands show it. The leader is first in the list of nodes. For this node's own group,
-/// that list is taken from the Raft configuration, not from the table of groups.
+/// A shard (one Raft group and its hash slots) as the CLUSTER commands show it. The leader is first in the list of
+/// nodes. For this node's own group, the list comes from the Raft configuration. For other groups it comes from
+/// <see cref="ITopology"/>, which is null without sharding.
 /// </summary>
 internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IReadOnlyList<NodeView> Nodes, bool IsOwn)
 {

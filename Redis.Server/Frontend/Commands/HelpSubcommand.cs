@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Creates the HELP subcommand of a container command.</summary>
+/// <summary>Creates the HELP subcommand of a command with subcommands, such as CLUSTER.</summary>
 internal static class HelpSubcommand
 {
     public static LocalCommand Create(string container, AclCategories categories = AclCategories.None) =>

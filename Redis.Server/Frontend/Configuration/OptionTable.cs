@@ -21,7 +21,7 @@ internal sealed class OptionTable
     public IReadOnlyList<Option> All => _options;
 
     /// <summary>
-    /// Whether the node is a member of a cluster, after which FixedAfterInit options cannot be changed.
+    /// Whether the node is a member of a cluster. If so, options with the FixedAfterInit flag cannot be changed.
     /// </summary>
     public bool IsMember { get; set; }
 
@@ -112,6 +112,7 @@ internal sealed class OptionTable
             string[] before = [.. targets.Select(t => t.Text)];
             refusal = SetAll(pairs, targets) ?? CheckConstraints(targets);
             List<Option> changed = [.. targets.Where((t, i) => t.Text != before[i])];
+            // A Volatile option names a file whose content may have changed, so it is applied even with the same value.
             List<Option> applied = targets.FindAll(t => t.Has(OptionFlags.Volatile) || changed.Contains(t));
             refusal ??= Apply(applied);
             if (refusal is not null)
@@ -155,12 +156,14 @@ internal sealed class OptionTable
             Option? option = Find(name);
             if (option is null)
                 return $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'";
-            bool isRestated = option.Has(OptionFlags.NotInRedis | OptionFlags.FixedAfterInit) && option.Text == value;
-            if (option.Has(OptionFlags.Immutable) && !isRestated)
+            // Tools write back the values that they have read. So an option with either of these flags may be set to
+            // its current value, even if it cannot be changed.
+            bool isSameValue = option.Has(OptionFlags.NotInRedis | OptionFlags.FixedAfterInit) && option.Text == value;
+            if (option.Has(OptionFlags.Immutable) && !isSameValue)
                 return Failed(name, "can't set immutable config");
             if (option.Has(OptionFlags.Protected) && !mayChangeProtected)
                 return Failed(name, "can't set protected config");
-            if (option.Has(OptionFlags.FixedAfterInit) && IsMember && !isRestated)
+            if (option.Has(OptionFlags.FixedAfterInit) && IsMember && !isSameValue)
                 return Failed(name, "Configuration change is not allowed after init/join for this parameter");
             if (!names.Add(name))
                 return Failed(name, "duplicate parameter");

@@ -35,7 +35,7 @@ internal sealed class SecuritySection(OptionTable table)
     public List<Directive> Users { get; } = [];
 
     /// <summary>
-    /// The rename-command directives, each with a command and its new name. An empty name disables it.
+    /// The rename-command directives, each with a command and its new name. An empty name disables the command.
     /// </summary>
     public List<Directive> RenamedCommands { get; } = [];
 }

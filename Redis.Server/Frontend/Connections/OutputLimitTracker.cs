@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend;
 /// <summary>Checks one client's unsent bytes against client-output-buffer-limit.</summary>
 internal sealed class OutputLimitTracker
 {
-    private long _beyondSoftSince = -1;
+    private long _beyondSoftSince = -1; // in milliseconds; -1 while within the soft limit
 
     /// <summary>
     /// Whether <paramref name="unsentBytes"/> bytes exceed the hard limit, or have exceeded the soft limit for too

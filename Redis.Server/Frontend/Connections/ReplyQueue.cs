@@ -3,7 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Adapts a connection's send queue for <see cref="RespWriter"/>, which does not reference Raft.Storage.
+/// Lets <see cref="RespWriter"/> append replies to a connection's <see cref="SendQueue"/> without depending on
+/// Raft.Storage, where that class is defined.
 /// </summary>
 internal readonly struct ReplyQueue(SendQueue queue) : IReplyQueue
 {

@@ -19,6 +19,7 @@ internal sealed class LogSink : IDisposable
     private const int MaxQueuedLines = 10_000;
     private static readonly TimeSpan FlushTimeout = TimeSpan.FromSeconds(1);
 
+    // A sentinel in the queue of lines, compared by reference. It makes the log thread send StartedMark.
     private static readonly byte[] StartupFinished = [];
 
     private readonly BlockingCollection<byte[]> _lines = new(MaxQueuedLines);

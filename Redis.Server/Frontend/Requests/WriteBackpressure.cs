@@ -16,13 +16,14 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     private const long HighWatermark = 256L << 20;
     private const long LowWatermark = HighWatermark / 2;
 
+    // Non-null while clients are paused; completed to resume them.
     private volatile Completion? _capacity;
     private long _largestWrite;
     private long _backlog;
     private long _shrankAt;
     private long _holdCount;
 
-    /// <summary>How often clients were held back.</summary>
+    /// <summary>How many times reading from clients was paused.</summary>
     public long HoldCount => Volatile.Read(ref _holdCount);
 
     /// <summary>Whether the deadline has passed, so that writes must be refused.</summary>
@@ -32,11 +33,12 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     public Task WaitForCapacityAsync() => _capacity is { } capacity ? capacity.Task : Task.CompletedTask;
 
     /// <summary>
-    /// Raises the watermarks by the largest write, so that one huge write does not pause all other clients.
+    /// Records the size of a write. Both watermarks are raised by the largest recent write, so that one huge write does
+    /// not pause all other clients.
     /// </summary>
     public void OnProposed(int bytes) => _largestWrite = Math.Max(_largestWrite, bytes);
 
-    /// <summary>Called after every step of Raft, including its ticks.</summary>
+    /// <summary>Pauses or resumes the clients. Called after every input to Raft, including timer ticks.</summary>
     /// <param name="backlog">The bytes that wait to be committed.</param>
     public void Update(long backlog)
     {

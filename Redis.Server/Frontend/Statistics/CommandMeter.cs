@@ -10,17 +10,18 @@ namespace Redis.Server.Frontend;
 /// <remarks>
 /// Reading the clock takes a measurable share of a GET's time. So when a client pipelines calls of the same fast read
 /// command, with short arguments and replies, the calls are timed together: the total is exact, and the histogram gets
-/// their average.
+/// their average. Only the last call of such a run reads the clock; the earlier ones are called untimed.
 /// </remarks>
 internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICallMeter
 {
+    // A call whose request and reply together are longer is always timed.
     private const int MaxUntimedBytes = 1024;
 
     // Microseconds. If slowlog-log-slower-than is lower than this, every call is timed individually.
     private const int MinSlowLogThreshold = 1000;
 
     private readonly DiagnosticsSection _options = options.Diagnostics;
-    private long _lastEnd;
+    private long _lastEnd; // when the previous command ended; 0 if the next one must read the clock
     private Command? _untimedCommand;
     private int _untimedCalls;
 
@@ -41,7 +42,9 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// <summary>The start timestamp for the next command.</summary>
     public long Start() => _lastEnd != 0 ? _lastEnd : Platform.Timestamp;
 
-    /// <summary>Excludes the work that follows from the next command's time.</summary>
+    /// <summary>
+    /// Call before doing other work between two commands, so that the next command is not charged for that time.
+    /// </summary>
     public void Pause() => _lastEnd = 0;
 
     /// <summary>Records an executed command.</summary>
@@ -71,6 +74,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         if (_untimedCalls > 0)
             nanoseconds = ShareWithUntimedCalls(nanoseconds, client);
 
+        // An internal log command (one with a Form) is counted as the client command that it replaces.
         Statistics.OnExecuted(command.Form?.ClientCommand ?? command, nanoseconds, failed, _options.LatencyTracking);
         client?.AddCommandTime(nanoseconds);
         if (HotKeys is not null && args.Count > 0)
@@ -154,8 +158,8 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// <summary>Gives each untimed call its share of the time, and returns what remains for the timed one.</summary>
     private long ShareWithUntimedCalls(long nanoseconds, IClientIdentity? client)
     {
-        // The share is capped at 10 microseconds. A longer time is due to the timed call or to a pause of the process,
-        // and must not be averaged away, or the slow log would miss it.
+        // An untimed call is fast, so its share is capped at 10 microseconds. The excess stays with the timed call,
+        // where the slow log can see it.
         const long maxShare = 10_000;
         long share = Math.Min(nanoseconds / (_untimedCalls + 1), maxShare);
         long shared = share * _untimedCalls;

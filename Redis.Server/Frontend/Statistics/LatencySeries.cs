@@ -8,7 +8,7 @@ internal sealed class LatencySeries
     private const int Capacity = 160;
 
     private readonly Queue<(long Time, long Milliseconds)> _samples = new();
-    private (long Time, long Milliseconds) _latest;
+    private (long Time, long Milliseconds) _latest; // not in _samples; Time is 0 before the first sample
 
     /// <summary>Oldest first. The time is in Unix seconds.</summary>
     public IEnumerable<(long Time, long Milliseconds)> Samples => _latest.Time == 0 ? [] : _samples.Append(_latest);

@@ -27,14 +27,16 @@ internal static class DebugValues
 
         using DumpPayload dump = new();
         int idle = client.Keyspace.IdleSeconds(args[2], client.Services.Host.Time);
-        long clock = ((Platform.UnixMilliseconds / 1000) - idle) & 0xFFFFFF;
+        // Redis's LRU clock: the time of the last access in seconds, truncated to 24 bits.
+        long lruClock = ((Platform.UnixMilliseconds / 1000) - idle) & 0xFFFFFF;
         string list = value.Object is QuickList quickList && value.Encoding == "quicklist"
             ? ListDetails(quickList) : "";
         reply.SimpleString(Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,
             $"Value at:0x{value.GetHashCode():x12} refcount:{ObjectCommands.RefCountOf(value)} encoding:{value.Encoding} " +
-            $"serializedlength:{dump.Write(value).Length - DumpFrame} lru:{clock} lru_seconds_idle:{idle}{list}")));
+            $"serializedlength:{dump.Write(value).Length - DumpFrame} lru:{lruClock} lru_seconds_idle:{idle}{list}")));
     }
 
+    /// <summary>DEBUG LISTPACK. Gives Redis's reply, but prints nothing.</summary>
     public static void ListPack(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryFind(client, args, reply, out RedisValue value))
@@ -44,6 +46,7 @@ internal static class DebugValues
         }
     }
 
+    /// <summary>DEBUG QUICKLIST. Gives Redis's reply, but prints nothing.</summary>
     public static void QuickList(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryFind(client, args, reply, out RedisValue value))

@@ -4,16 +4,16 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Redis 7's listpack: small elements stored contiguously, byte for byte as in RDB files and DUMP payloads. A position
-/// is the byte offset of an entry, and <see cref="None"/> is past either end. A change invalidates the positions after
-/// it. This is a mutable struct over an array or a slice of one, to save an object per collection; copy it only to
-/// transfer ownership.
+/// is the byte offset of an entry, and <see cref="None"/> is past either end. Changing an element invalidates the
+/// positions of the later ones. This is a mutable struct over an array or a slice of one, to save an object per
+/// collection; copy the struct only to transfer ownership.
 /// </summary>
 internal struct ListPack
 {
     public const int None = -1;
-    public const int HeaderSize = 6;
+    public const int HeaderSize = 6; // the total size (4 bytes) and the element count (2 bytes)
     private const int EmptySize = HeaderSize + 1;
-    private const int CountUnknown = ushort.MaxValue;
+    private const int CountUnknown = ushort.MaxValue; // the header's count if the real one does not fit
 
     private byte[] _array;
     private int _start;
@@ -98,6 +98,7 @@ internal struct ListPack
         int end = bytes.Length - 1;
         while (position < end)
         {
+            // An entry's size is encoded in up to 5 bytes, which must not extend past the end.
             if (end - position < 5 && !HasCompleteEncoding(bytes[position..end]))
                 return false;
             int size = ListPackCodec.SizeAt(bytes[position..]);
@@ -120,7 +121,7 @@ internal struct ListPack
 
     public readonly PackedElement this[int position] => ListPackCodec.Read(Storage[position..]);
 
-    /// <summary>Reads an element that is known to be an integer.</summary>
+    /// <summary>Reads an element that is known to be an integer. A first byte below 0x80 is itself the value.</summary>
     public readonly long IntegerAt(int position) =>
         Storage[position] is var first && first < ListPackCodec.Text6 ? first : this[position].Integer;
 
@@ -142,6 +143,7 @@ internal struct ListPack
                 index += count;
             if (index < 0 || index >= count)
                 return None;
+            // Walk from the nearer end.
             if (index > count / 2)
                 index -= count;
         }
@@ -243,7 +245,9 @@ internal struct ListPack
         return size + ListPackCodec.BackLengthSize(size);
     }
 
-    /// <summary>Returns the encoded size of an integer, including its one-byte back length.</summary>
+    /// <summary>
+    /// Returns the encoded size of an integer, including the trailing length byte that allows iterating backwards.
+    /// </summary>
     public static int SizeOf(long integer) => ListPackCodec.SizeOf(integer) + 1;
 
     /// <summary>Reserves capacity for more bytes of elements, to avoid repeated reallocation.</summary>
@@ -355,6 +359,7 @@ internal struct ListPack
         int oldSize = Size;
         int newSize = checked(oldSize + added - removed);
         Span<byte> old = Storage;
+        // Reallocate to grow, or to shrink if more than about a third of the capacity would be unused.
         if (newSize > _capacity || newSize + 64 + newSize / 2 < _capacity)
         {
             this = new ListPack(GC.AllocateUninitializedArray<byte>(CapacityFor(newSize)));
@@ -375,6 +380,7 @@ internal struct ListPack
     private static bool HasCompleteEncoding(ReadOnlySpan<byte> rest)
     {
         byte encoding = rest[0];
+        // Stating the size takes 1 byte below 0xC0, at most 2 below 0xF0, 5 for 0xF0 (a long string), and 1 above.
         return encoding < 0xC0 || (encoding < 0xF0 ? rest.Length >= 2 : encoding != 0xF0);
     }
 }

@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The ordered index of a large sorted set: a B+ tree of (score, member) whose branches store subtree counts. Rank,
-/// seek by rank, and bounds by score or member are O(log n). It uses less memory than a skip list and needs no random
-/// numbers.
+/// The ordered index of a large sorted set: a B+ tree of (score, member) whose branches store subtree counts. Finding a
+/// rank, the entry at a rank, or the start of a score or member range is O(log n). It uses less memory than a skip list
+/// and needs no random numbers.
 /// </summary>
 internal sealed class ScoreTree
 {
@@ -20,7 +20,7 @@ internal sealed class ScoreTree
     public void Add(double score, byte[] member)
     {
         ScoreEntry entry = new(score, member);
-        ScoreTreeNode? right = _root.Insert(entry);
+        ScoreTreeNode? right = _root.Insert(entry); // non-null if the root was split
         if (right != null)
             _root = new ScoreTreeBranch(_root, right);
         Count++;

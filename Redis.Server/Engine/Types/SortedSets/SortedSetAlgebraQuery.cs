@@ -160,6 +160,7 @@ internal sealed class SortedSetAlgebraQuery
             context.Reply.Error(Errors.Syntax);
             return false;
         }
+        // COUNT is a SUM in which every score counts as 1.
         bool counts = args.Is(index + 1, "count"u8);
         for (int source = 0; source < Sources.Length; source++)
             Sources[source] = Sources[source] with { IgnoresScores = counts };

@@ -162,6 +162,10 @@ internal static class SortedSetCommands
             ReplyScore(context, set, args[2]);
     }
 
+    /// <summary>
+    /// Parses the WITHSCORE option of ZRANK and ZREVRANK, which Redis 7.0 lacks. Returns false after replying with an
+    /// error.
+    /// </summary>
     private static bool TryWithScore(CommandContext context, CommandArgs args, bool isReverse, out bool hasScore)
     {
         hasScore = args.Count == 4 && args.Is(3, "withscore"u8);
@@ -197,7 +201,7 @@ internal static class SortedSetCommands
             ScanTable(context, set.Table!.Members, options);
     }
 
-    /// <summary>A small set is returned as a whole, whatever COUNT says.</summary>
+    /// <summary>Scans a set that is stored as a listpack. It is returned as a whole, whatever COUNT says.</summary>
     private static void ScanPacked(CommandContext context, SortedSetValue set, ScanOptions options)
     {
         CollectionScan.ReplyCursor(context, 0);
@@ -218,7 +222,8 @@ internal static class SortedSetCommands
     }
 
     /// <summary>
-    /// Writes a score of a listpack. Redis 7.0 writes it as stored, so an integral score is an integer.
+    /// Writes a score from a listpack. A listpack stores whole scores as integers, and Redis 7.0 replies with that
+    /// form.
     /// </summary>
     private static void ReplyPackedScore(RespWriter reply, double score)
     {
@@ -230,6 +235,7 @@ internal static class SortedSetCommands
 
     private static void ScanTable(CommandContext context, Dict<double> members, ScanOptions options)
     {
+        // The Redis 7.0 format goes with the cursor values of this server's release 0.1.0, which ScanBuckets produces.
         List<int> found = CollectionScan.Collect(
             options, context.Reply.UsesRedis70Format ? members.ScanBuckets : members.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);

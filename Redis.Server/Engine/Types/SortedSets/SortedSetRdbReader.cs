@@ -3,12 +3,13 @@ namespace Redis.Server.Engine;
 /// <summary>Reads a sorted set in any of its RDB encodings.</summary>
 internal sealed class SortedSetRdbReader(DataOptions options)
 {
-    // Thresholds that prevent conversion to a listpack.
+    // A set from this server's snapshot must keep its encoding. These thresholds prevent conversion to a listpack.
     private static readonly DataOptions NeverListPack = new() { ZsetMaxListpackEntries = 0 };
 
     private readonly ListPackReader _listPack = new();
     private readonly ZipListReader _zipList = new();
 
+    /// <summary>Reads one sorted set. Returns null for a skiplist encoding without members.</summary>
     public SortedSetValue? Read(RdbInput input, RdbType type, RdbOrigin origin) => type switch
     {
         RdbType.SortedSetZipList => UnpackSortedSet(input, input.ReadString(), _zipList),

@@ -3,6 +3,7 @@ namespace Redis.Server.Engine;
 /// <summary>XDELEX and XACKDEL of Redis 8.2, which reply with one status per id.</summary>
 internal static class StreamDeleteCommands
 {
+    // The statuses in the reply. StillNeeded: with the ACKED option, a group has yet to acknowledge the entry.
     private const int NotFound = -1, Deleted = 1, StillNeeded = 2;
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -38,7 +39,9 @@ internal static class StreamDeleteCommands
     /// <param name="group">The group that acknowledges the entries first (XACKDEL), or null.</param>
     /// <param name="first">The index of the first id among the arguments.</param>
     /// <param name="count">The number of ids.</param>
-    /// <param name="references">How to treat the groups' pending references.</param>
+    /// <param name="references">
+    /// The option KEEPREF, DELREF or ACKED: what to do if the entry is pending in a consumer group.
+    /// </param>
     private static void Delete(CommandContext context, CommandArgs args, StreamValue? stream, StreamGroup? group,
         int first, int count, StreamReferences references)
     {
@@ -74,7 +77,9 @@ internal static class StreamDeleteCommands
         return true;
     }
 
-    /// <summary>Parses the IDS block and the reference policy. Returns false after replying with an error.</summary>
+    /// <summary>
+    /// Parses "[KEEPREF|DELREF|ACKED] IDS numids id ...". Returns false after replying with an error.
+    /// </summary>
     private static bool TryParse(CommandContext context, CommandArgs args, int from, out int first, out int count,
         out StreamReferences references)
     {

@@ -89,6 +89,7 @@ internal static class StreamInfoCommands
             Producers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()), context.LeaderClockNow);
         if (isFull)
         {
+            // COUNT 0 means all, and a negative COUNT means the default.
             Contents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, includesNewFields);
             return;
         }
@@ -101,10 +102,10 @@ internal static class StreamInfoCommands
     /// <summary>Writes the settings and counters of idempotent producers.</summary>
     private static void Producers(RespWriter reply, StreamProducers producers, long now)
     {
-        (int names, int ids) = producers.CountAt(now);
+        (int producerCount, int ids) = producers.CountAt(now);
         reply.Number("idmp-duration"u8, producers.Duration);
         reply.Number("idmp-maxsize"u8, producers.MaxSize);
-        reply.Number("pids-tracked"u8, names);
+        reply.Number("pids-tracked"u8, producerCount);
         reply.Number("iids-tracked"u8, ids);
         reply.Number("iids-added"u8, producers.Added);
         reply.Number("iids-duplicates"u8, producers.Duplicates);
@@ -209,6 +210,7 @@ internal static class StreamInfoCommands
         reply.StreamId(id);
     }
 
+    /// <summary>Writes a named count, or null as its value if the count is unknown.</summary>
     private static void Count(this RespWriter reply, ReadOnlySpan<byte> name, long count)
     {
         reply.BulkString(name);

@@ -48,6 +48,7 @@ internal static class ConditionalCommands
             return;
         for (int i = first; i < end; i += 2)
         {
+            // NX or XX must hold for every key; otherwise nothing is set.
             if (options.Allows(!context.Keyspace.FindForWrite(args[i]).IsNone))
                 continue;
             context.Reply.Integer(0);

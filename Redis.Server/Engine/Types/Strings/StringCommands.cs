@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Whole strings: GET, SET and others. https://redis.io/docs/latest/commands/?group=string</summary>
+/// <summary>
+/// The commands that read or write a string as a whole, such as GET and SET.
+/// https://redis.io/docs/latest/commands/?group=string
+/// </summary>
 internal static class StringCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -64,6 +67,8 @@ internal static class StringCommands
         RedisValue old = context.Keyspace.FindForWrite(key);
         if (options.ReturnOld)
             context.Keyspace.RecordLookup(key, !old.IsNone);
+        // Check NX or XX, then a comparison such as IFEQ, and then reply with the old value for the GET option. A Try
+        // method that returns false has already replied with an error.
         bool isMet = options.Allows(!old.IsNone);
         if ((isMet && !options.Condition.TryCompare(context, old, out isMet))
             || (options.ReturnOld && !TryReplyOld(context, old)))
@@ -256,6 +261,7 @@ internal static class StringCommands
             SetAndNotify(context, args[i], args[i + 1]);
     }
 
+    /// <summary>SET reads the old value only with the GET option, or with a comparison such as IFEQ.</summary>
     private static KeyFlags KeyFlagsOfSet(CommandArgs args)
     {
         bool reads = false, compares = false;

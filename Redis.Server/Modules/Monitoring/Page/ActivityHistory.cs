@@ -17,7 +17,7 @@ internal sealed class ActivityHistory(ReplyLatencySampler latencies)
     private readonly Lock _lock = new();
     private readonly Activity[] _steps = new Activity[Steps];
     private long _completedSteps;
-    private long _stepStartedAt = -1;
+    private long _stepStartedAt = -1; // -1 before the first sample
     private long _answeredBefore;
 
     /// <summary>The completed steps, oldest first.</summary>
@@ -62,6 +62,7 @@ internal sealed class ActivityHistory(ReplyLatencySampler latencies)
         for (long missed = Math.Min((elapsed / StepLength) - 1, Steps); missed > 0; missed--)
             _steps[_completedSteps++ % Steps] = default;
 
+        // The rate covers the elapsed time minus the idle steps that were just added.
         _steps[_completedSteps++ % Steps] = new Activity(
             added * 1000.0 / (StepLength + (elapsed % StepLength)), p50, p99);
     }

@@ -24,6 +24,7 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
             return File.Exists(single) ? new AppendOnlyFiles(single, [single]) : null;
         }
 
+        // A manifest line reads "file NAME seq N type T", where T is b for the base or i for an incremental file.
         List<string> bases = [], increments = [];
         foreach (string line in File.ReadLines(manifest))
         {

@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The log entry that starts or prolongs the replication stream for Redis replicas. Layout: kind, the cluster time
-/// until which the stream is kept (8 bytes, little-endian), and the replication id to use if this entry starts the
-/// stream (20 bytes).
+/// The log entry that starts or prolongs the replication stream for Redis replicas. Layout: the entry kind (1 byte),
+/// the time until which the stream is kept (Unix milliseconds by the leader's clock; 8 bytes, little-endian), and the
+/// replication id to use if this entry starts the stream (20 bytes).
 /// </summary>
 internal static class FeedPayload
 {

@@ -1,8 +1,9 @@
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The commands sent after the RDB file of a full sync: hash field expiries and the newer state of streams. Redis 7.0,
-/// Redis 8.8 and Valkey 9 have no common RDB encoding for these.
+/// Generates the commands that a Redis replica is sent after the RDB file of a full sync. They restore hash field
+/// expiries, and two features of streams: idempotent producers and entries released by XNACK. Redis 7.0, Redis 8.8 and
+/// Valkey 9 have no common RDB encoding for this state.
 /// </summary>
 internal sealed class FullSyncSupplement : IKeyLoader
 {
