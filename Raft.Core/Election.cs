@@ -5,11 +5,15 @@ namespace Raft.Core;
 /// or removed server from disrupting the cluster: an election is preceded by a pre-vote (thesis, section 9.6), and a
 /// voter grants no votes while it is in contact with a leader (leader stickiness; thesis, section 4.2.3).
 /// </summary>
+/// <remarks>
+/// An idle leader may announce a longer heartbeat interval (quiescence), and its followers then extend their election
+/// timeout. Any sign that the leader has failed cancels that extension. A leader id or vote of 0 means none.
+/// </remarks>
 internal sealed class Election
 {
     /// <summary>
-    /// A lost or contested election is retried within this fraction of the election timeout. The fraction doubles with
-    /// each further failure, so that candidates that keep splitting the vote drift apart.
+    /// An election that is lost, or looks like a split vote, is retried within this fraction of the election timeout.
+    /// The fraction doubles with each further failure, so that candidates that keep splitting the vote drift apart.
     /// </summary>
     private const double RetryFraction = 0.2;
 
@@ -21,8 +25,13 @@ internal sealed class Election
 
     private readonly RaftState _state;
     private readonly Dictionary<int, bool> _votes = [];
+
+    // Until this time after startup, this server neither votes nor campaigns (see the constructor).
     private readonly TimeSpan _refuseUntil;
+
     private double _retryFraction = RetryFraction;
+
+    // Whether the current election has already been rescheduled because a voter refused.
     private bool _isContested;
 
     public Election(RaftState state)
@@ -30,9 +39,9 @@ internal sealed class Election
         _state = state;
         bool isAlone = state.IsVoter && state.Configuration.Members.Count(member => member.IsVoter) == 1;
 
-        // With lease reads, a leader may hold a lease that this server granted before it restarted, so this server
-        // neither votes nor campaigns for one election timeout. A sole voter must wait too, unless it never had a peer:
-        // the lease may belong to a leader that has since removed itself from the cluster.
+        // With lease reads, a leader may hold a lease that this server granted before it restarted. This server
+        // therefore neither votes nor campaigns for one election timeout. That applies even to a sole voter if it ever
+        // had a peer, because the lease may belong to a leader that has since removed itself from the cluster.
         bool hadPeers = state.Configuration.UsedIds.Count > 1;
         _refuseUntil = state.Options.LeaseReads && (!isAlone || hadPeers)
             ? state.Options.ElectionTimeout : TimeSpan.Zero;
@@ -93,6 +102,7 @@ internal sealed class Election
     /// <summary>Starts a pre-vote, which tests whether an election could be won without changing any term.</summary>
     public void PreVote(string reason)
     {
+        // The suspicion must survive the change of role, so that a lost pre-vote is retried early.
         bool suspected = _state.LeaderSuspected;
         _state.BecomePreCandidate(reason);
         _state.LeaderSuspected = suspected;
@@ -125,7 +135,8 @@ internal sealed class Election
     /// </summary>
     public void Receive(int from, in VoteRequest request)
     {
-        // Leadership is transferred only to voters, so a removed server cannot depose the leader by setting IsTransfer.
+        // A transfer overrides stickiness. IsTransfer is honoured only from a voter, so that a removed server cannot
+        // use it to depose the leader.
         bool isVoter = _state.Configuration.Find(request.Candidate) is { IsVoter: true };
         bool isTransfer = request.IsTransfer && isVoter;
         if (isVoter)
@@ -134,6 +145,8 @@ internal sealed class Election
         // Stickiness also ends when the leader itself requests votes, because it has evidently stepped down.
         bool isReleased = isTransfer || (request.Candidate == _state.Leader && _state.Now >= _refuseUntil);
         bool mustRefuse = IsSticky && !isReleased;
+        // LostEntry is an entry that this server acknowledged but lost, by being restored from an old copy of its data.
+        // The entry may be committed, so the candidate must have it.
         bool isUpToDate = request.LastEntry >= _state.Log.Last && request.LastEntry >= _state.LostEntry;
         if (request.IsPreVote)
         {
@@ -141,12 +154,14 @@ internal sealed class Election
             _state.Callbacks.Send(
                 from, new VoteReply(wouldGrant ? request.Term : _state.Term, IsPreVote: true, wouldGrant,
                     _state.StoreId));
+            // The request may also change this server's own plans. In the last case below, the sender refused our
+            // pre-vote earlier, but has now lost the leader too. Its log is too old to get our vote, so we ask again.
             if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)
                 CampaignIfMoreUpToDate(request);
             else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
                 BreakPreVoteTie(request);
             else if (!IsSticky && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
-                PreVote("a voter that refused has also lost the leader"); // its log is too old to get our vote
+                PreVote("a voter that refused has also lost the leader");
 
             return;
         }
@@ -188,6 +203,7 @@ internal sealed class Election
 
     public void Receive(int from, in VoteReply reply)
     {
+        // A different store id means that the voter's disk was wiped, so its vote does not count.
         if (_state.Configuration.Find(from) is not { IsVoter: true } voter || voter.StoreId != reply.StoreId)
             return;
 
@@ -277,6 +293,10 @@ internal sealed class Election
             : VoteOutcome.Open;
     }
 
+    /// <summary>
+    /// Tallies one half of a joint configuration. Excluding the outgoing voters gives the new configuration, and
+    /// excluding the incoming voters gives the old one.
+    /// </summary>
     private VoteOutcome TallyWithout(MemberVote excluded)
     {
         int voters = 0;
@@ -307,6 +327,7 @@ internal sealed class Election
         if (request.LastEntry >= _state.Log.Last)
             return;
 
+        // Only ever move the deadline earlier.
         TimeSpan before = _state.ElectionDeadline;
         DeferCampaign();
         _state.ElectionDeadline = before < _state.ElectionDeadline ? before : _state.ElectionDeadline;
@@ -336,8 +357,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Schedules a campaign within a fraction of the election timeout, but not before a lease granted before a restart
-    /// has expired.
+    /// Schedules a campaign at a random time within a fraction of the election timeout, plus a delay if this server has
+    /// a low election priority. The campaign never starts before <see cref="_refuseUntil"/>.
     /// </summary>
     private void RetryWithin(double fraction)
     {

@@ -6,10 +6,17 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class FollowerAppend(RaftState state)
 {
+    // The term to which the following fields belong. They are reset in a new term.
     private long _term;
     private long _verified;
+
+    // The highest index acknowledged to the leader.
     private long _acknowledged;
+
+    // The leader numbers its heartbeats in rounds. Replies echo the round, which confirms its leadership for reads.
     private long _round;
+
+    // Whether an acknowledgement waits for the log to be synced.
     private bool _isReplyPending;
 
     /// <summary>The index up to which this log is known to match the log of the current leader.</summary>
@@ -24,9 +31,13 @@ internal sealed class FollowerAppend(RaftState state)
         }
 
         bool isNewRound = RecordRound(request.Round);
+        // An idle leader announces a longer heartbeat interval (QuietFor), which extends the election timeout. Take it
+        // only from the newest round, so that a delayed request cannot change the timeout.
         if (request.Round == _round)
-            state.QuietFor = request.QuietFor; // a reordered request must not change the timeout
+            state.QuietFor = request.QuietFor;
 
+        // The request names the last entry that this server acknowledged. If the log lacks it, the server was restored
+        // from an old copy of its data.
         state.DetectLostEntries(request.Acknowledged);
         EntryId previous = request.Previous;
         if (previous.Index >= state.Log.Base.Index && !state.Holds(previous))
@@ -39,6 +50,8 @@ internal sealed class FollowerAppend(RaftState state)
         _verified = Math.Max(_verified, previous.Index + request.Entries.Length);
         state.Commit(Math.Min(request.Committed, _verified));
 
+        // New entries are acknowledged after their sync (see Synced). Reply at once if nothing was appended, or if the
+        // leader awaits the echo of a new round.
         _isReplyPending = _verified > state.Synced;
         if (!isAppended || isNewRound)
             Acknowledge(from);
@@ -81,8 +94,9 @@ internal sealed class FollowerAppend(RaftState state)
     }
 
     /// <summary>
-    /// Appends the entries that this log lacks. The log is truncated only at a conflicting entry, because the request
-    /// may be stale and shorter than the log. Entries at or below the base are committed and therefore match.
+    /// Appends the entries that this log lacks, and returns whether there were any. The log is truncated only at a
+    /// conflicting entry, because the request may be stale and shorter than the log. Entries up to the log's base (the
+    /// last compacted entry) are committed and therefore match.
     /// </summary>
     private bool Store(EntryId previous, ReadOnlySpan<LogEntry> entries)
     {

@@ -1,8 +1,9 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Runs at the end of every input: advances the commit index, passes entries to the state machine, and answers reads,
-/// in the order that <see cref="IRaftCallbacks"/> guarantees. The dependencies between these steps are all here.
+/// Runs at the end of every input to the Raft server (a message, a tick, a proposal and so on). It advances the commit
+/// index, passes entries to the state machine, and answers reads. The order of these steps is a guarantee of
+/// <see cref="IRaftCallbacks"/>, and is defined only here.
 /// </summary>
 internal sealed class InputFinalizer(
     RaftState state,
@@ -13,6 +14,7 @@ internal sealed class InputFinalizer(
     FollowerReads followerReads,
     StateMachineFeed feed)
 {
+    // The leadership, term and leader as last seen, for detecting a change.
     private Leadership? _leadership;
     private (long Term, int Leader) _followed = (state.Term, state.Leader);
 
@@ -22,7 +24,7 @@ internal sealed class InputFinalizer(
         if (state.Role == RaftRole.Leader)
         {
             Lead(state.Leadership!);
-            HandleLeaderChange();
+            HandleLeaderChange(); // Lead may have stepped down
         }
 
         feed.DeliverCommitted();
@@ -37,7 +39,7 @@ internal sealed class InputFinalizer(
     }
 
     /// <summary>
-    /// Steps down after sending a successor its missing entries and TimeoutNow (thesis, section 3.10).
+    /// Sends the successor the entries that it lacks and TimeoutNow, and then steps down (thesis, section 3.10).
     /// </summary>
     public void StepDownFor(Peer successor, string reason)
     {
@@ -49,7 +51,9 @@ internal sealed class InputFinalizer(
     private void Lead(Leadership leadership)
     {
         replication.AdvanceCommit();
+        // Witnesses (voters that store no state) get entries at once only if the commit needs their acknowledgement.
         replication.SendToWitnesses();
+        // When a majority has confirmed a heartbeat round, begin the next round for the reads that arrived meanwhile.
         while (leadership.ConfirmRounds() && leaderReads.NeedsRound)
             BeginRound();
 
@@ -61,6 +65,8 @@ internal sealed class InputFinalizer(
             return;
         }
 
+        // Each of the next two calls may append a configuration entry: the first ends a joint configuration, and the
+        // second promotes a member that has caught up.
         if (!transfer.IsInProgress && membership.FinishReplacement())
             replication.SendToAll();
 

@@ -7,8 +7,11 @@ namespace Raft.Storage;
 /// appending.
 /// </summary>
 /// <remarks>
-/// Recovery is itself crash-safe because of the order of its writes: it zeroes the torn tail, rewrites the valid
-/// records that are not proven durable, and then syncs.
+/// A crash may leave a torn tail: partly written records at the end of the log. To distinguish that from corruption,
+/// each record's header holds the position up to which the log had been synced when the record was written. Everything
+/// before such a position is "proven durable", so an unreadable record there is corruption. Recovery is itself
+/// crash-safe because of the order of its writes: it zeroes the torn tail, rewrites the valid records that are not
+/// proven durable, and then syncs.
 /// </remarks>
 internal sealed class LogRecovery
 {
@@ -16,16 +19,28 @@ internal sealed class LogRecovery
     private readonly string _directory;
     private readonly string _logName;
     private readonly List<SegmentFile> _segments = [];
+
+    // Segments that an interrupted compaction left behind. They are deleted at the end.
     private readonly List<SegmentFile> _leftovers = [];
     private readonly List<string> _warnings = [];
+
+    // For each segment with records, the offset at which its valid records end.
     private readonly List<(uint Segment, long Bytes)> _used = [];
+
     private readonly EntryTable _entries = new();
     private readonly RaftLogOptions? _options;
+
+    // The last compacted entry, according to the records replayed so far. _entries.Base is later than this while the
+    // replay still lacks entries from deleted segments.
     private EntryId _base;
+
+    // Whether a Start record, with which every segment begins, has been replayed.
     private bool _hasStart;
 
     // The highest position that any record's header reports as durable.
     private LogPosition _provenDurable;
+
+    // The position after the last valid record.
     private LogPosition _end;
 
     private LogRecovery(IDisk disk, string directory, string logName, RaftLogOptions? options)
@@ -175,6 +190,8 @@ internal sealed class LogRecovery
             if (i > at && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
                 return false; // the segment is full, and was synced before the next one was started
 
+            // If a later record proves that the unreadable position was durable, the log is corrupt. A scan that
+            // exceeds its work limit counts as corruption too; "later" is then the default value.
             if (reader.TryFind(from, record => record.Durable > stop, out LogRecord later))
             {
                 throw new LogDamagedException(_segments[at].File.Path, stop.Offset, later == default
@@ -217,6 +234,10 @@ internal sealed class LogRecovery
         }
     }
 
+    /// <summary>
+    /// Replays a Start record, which holds the log's last entry and last compacted entry when its segment was begun.
+    /// The first such record initializes the replay; later ones must agree with it.
+    /// </summary>
     private bool TryStart(RecordReader reader, in LogRecord record)
     {
         if (record.PayloadLength != LogRecord.StartPayloadSize)

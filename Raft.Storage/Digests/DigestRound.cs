@@ -8,7 +8,10 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Cost">The longest time that any member spent computing its digest.</param>
 internal sealed record DigestVerdict(StateComparison Comparison, ComputedDigest? Majority, TimeSpan Cost);
 
-/// <summary>The digests that a leader collects for one log index.</summary>
+/// <summary>
+/// One check that the replicas have not diverged. The leader collects each member's digest (a hash of its state
+/// machine) at the same log index, and compares the digests.
+/// </summary>
 /// <param name="index">The last entry in the states to compare.</param>
 /// <param name="members">The members as of that entry.</param>
 /// <param name="asked">The members that were asked for a digest, including the leader.</param>
@@ -27,6 +30,7 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
 
     public bool IsComplete => _awaited.Count == 0;
 
+    /// <summary>Records a member's reply. The digest is null if the member has none to offer.</summary>
     public void Add(int member, ComputedDigest? digest)
     {
         if (_awaited.Remove(member) && digest is { } computed)
@@ -35,7 +39,7 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
 
     /// <summary>
     /// Finds the majority's digest and the members that differ from it. Learners are compared, but only voters make a
-    /// majority. A witness has no digest.
+    /// majority. A witness (a voter that stores no state) has no digest.
     /// </summary>
     public DigestVerdict Decide()
     {
@@ -53,13 +57,15 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
             }
         }
 
+        // No digest has a majority. Either some digests conflict, or too few comparable digests arrived.
         int[] disputing = [.. _digests.Keys.Where(id => MembersComparedTo(_digests[id], isEqual: false).Length > 0)];
         ComparisonOutcome result = disputing.Length > 0 ? ComparisonOutcome.NoMajority : ComparisonOutcome.Inconclusive;
         return new DigestVerdict(new StateComparison(result, index, [], disputing), null, cost);
     }
 
     /// <summary>
-    /// The members whose digest has the same version as the given one, and an equal or a different value.
+    /// The members whose digest equals the given digest or, if <paramref name="isEqual"/> is false, differs from it.
+    /// Digests from another version of the digest algorithm are not comparable, and are in neither result.
     /// </summary>
     private int[] MembersComparedTo(ComputedDigest digest, bool isEqual) => [.. _digests
         .Where(other => other.Value.Version == digest.Version && (other.Value.Value == digest.Value) == isEqual)

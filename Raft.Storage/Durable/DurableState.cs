@@ -4,18 +4,18 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Keeps the database of an <see cref="IDurableStateMachine{TResult}"/> in step with the log, so that each entry
-/// changes it exactly once. Used at startup, and then only on the apply loop.
+/// Connects the log to a state machine that has its own on-disk database (<see cref="IDurableStateMachine{TResult}"/>),
+/// so that each entry changes the database exactly once. Used at startup, and then only on the apply loop.
 /// </summary>
 /// <remarks>
-/// The checkpoint in the database names its last entry. After a restart, Raft delivers all entries after the snapshot
-/// again. Those up to the checkpoint are <i>replayed</i>: they update the node's own tables of applied proposals and
-/// idempotency tokens, but do not reach the state machine. A database that is older than the snapshot is restored from
-/// it instead.
+/// With each commit, the database stores a checkpoint: the id of the last entry that it has applied. After a restart,
+/// Raft delivers all entries after the snapshot again. Entries up to the checkpoint are only <i>replayed</i>: they
+/// rebuild the node's deduplication tables, but do not reach the state machine. A replay needs the original results of
+/// entries with an idempotency token, so these results are kept in a file, the <see cref="ResultJournal"/>. If the
+/// database is older than the snapshot, it is restored from the snapshot.
 /// <para>
-/// The checkpoint also contains the store id of the node's data directory, and is valid only with that directory: log
-/// indexes mean nothing in another cluster, and no other directory has the <see cref="ResultJournal"/> that a replay
-/// needs.
+/// The checkpoint also contains the store id, which identifies the node's data directory. The checkpoint is valid only
+/// with that directory: log indexes mean nothing in another cluster, and no other directory has the journal.
 /// </para>
 /// </remarks>
 internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machine, RaftNodeOptions options)
@@ -54,7 +54,8 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
             }
         }
 
-        // The directory of a test's node may exist only in memory.
+        // Snapshot files are staged in the data directory. In tests that directory may exist only in memory; null then
+        // selects the system's temporary directory.
         _staging = options.Disk is null ? files.Directory.PathOf(StagingName) : null;
         if (_staging is not null)
             StagingDirectory.Delete(_staging);
@@ -70,7 +71,8 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
         if (entry.Index > _checkpoint.Index)
             return false;
 
-        // Terms never decrease along a log. Only a forced recovery can replace entries that were committed.
+        // The entry at the checkpoint must have the checkpoint's term, and earlier entries cannot have a higher term. A
+        // mismatch means that a forced recovery has replaced committed entries.
         return entry.Index == _checkpoint.Index ? entry.Term == _checkpoint.Term || ThrowMismatch(entry)
             : entry.Term <= _checkpoint.Term || ThrowMismatch(entry);
     }
@@ -98,7 +100,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
         Store(last);
     }
 
-    /// <summary>Lets the state machine save its files.</summary>
+    /// <summary>Begins a snapshot: lets the state machine save its files into a temporary directory.</summary>
     /// <returns>The function that packs them, and the directory to dispose of afterwards.</returns>
     public (Action<Stream> Write, StagingDirectory? Files) Capture()
     {

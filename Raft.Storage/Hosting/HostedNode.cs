@@ -2,12 +2,12 @@ using Microsoft.Extensions.Hosting;
 
 namespace Raft.Storage;
 
-/// <summary>Starts and stops a node with its host, and stops the host if the node fails.</summary>
+/// <summary>Starts and stops a Raft node with the .NET generic host, and stops the host if the node fails.</summary>
 /// <remarks>
-/// Hosted services start in the order of registration and stop in reverse. All of them must be able to use the node. So
-/// the node opens when this service's StartAsync runs or when another service first calls the node, whichever is
-/// earlier, and it stops after all services have stopped. The node does not simply open first, because an earlier
-/// service may prepare the data directory, for example from a backup.
+/// Hosted services start in the order of registration and stop in reverse, and any of them may use the node. The node
+/// therefore opens on demand: when another service first calls it, or at the latest in this service's StartAsync. It
+/// stops only after all services have stopped. It does not open before all services, because an earlier service may
+/// prepare the data directory, for example from a backup.
 /// </remarks>
 /// <param name="host">Used to stop the host.</param>
 internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHostedLifecycleService, IAsyncDisposable
@@ -45,8 +45,8 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
     public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>
-    /// Stops the node if the host does not support <see cref="IHostedLifecycleService"/>, and so will never call
-    /// <see cref="StoppedAsync"/>.
+    /// Normally does nothing, because the node stops in <see cref="StoppedAsync"/>. A host without support for
+    /// <see cref="IHostedLifecycleService"/> never calls that method, so in that case the node stops here.
     /// </summary>
     public Task StopAsync(CancellationToken cancellationToken) =>
         _hasLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
@@ -59,7 +59,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
         await HandOverAsync(_node, cancellationToken).ConfigureAwait(false);
         await DisposeAsync().ConfigureAwait(false);
         if (_stopsHost && _opening is { IsCompletedSuccessfully: true })
-            await _node.Completion.ConfigureAwait(false); // the host's Run throws the node's failure
+            await _node.Completion.ConfigureAwait(false); // rethrows a failure of the node to the host
     }
 
     public ValueTask DisposeAsync() => _node?.DisposeAsync() ?? default;
@@ -105,7 +105,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
         }
         catch (Exception exception) when (exception is RaftUnavailableException or OperationCanceledException)
         {
-            // No member can take over, so stopping without a transfer loses nothing.
+            // The transfer is only an optimization, so stop without it.
         }
     }
 }

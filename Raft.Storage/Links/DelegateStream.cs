@@ -1,8 +1,8 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// An asynchronous stream over a receive and a send function, from which pipes are created. It ignores cancellation
-/// tokens: a pending operation ends when its connection is closed.
+/// Adapts a connection's receive and send functions to an asynchronous Stream, so that a PipeReader and PipeWriter can
+/// be built on them. It ignores cancellation tokens: a pending operation ends when its connection is closed.
 /// </summary>
 internal sealed class DelegateStream(
     Func<Memory<byte>, ValueTask<int>> receive, Func<ReadOnlyMemory<byte>, ValueTask> send) : Stream

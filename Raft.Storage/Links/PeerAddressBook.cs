@@ -3,8 +3,8 @@ using System.Globalization;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The candidate addresses of the members. The configuration has the last known ones, but a machine or container may
-/// restart with a different address.
+/// Lists the addresses to try when connecting to another member. The Raft configuration has each member's last known
+/// address, but a machine or container may restart with a different one.
 /// </summary>
 /// <param name="members">The members, including this node.</param>
 /// <param name="self">This node's id.</param>
@@ -32,7 +32,9 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
 
     /// <summary>A member's likely addresses, in the order in which to try them.</summary>
     /// <param name="member">Another member.</param>
-    /// <param name="announced">The address that it announced; null if it has no inbound connection.</param>
+    /// <param name="announced">
+    /// The address that the member gave when it connected to this node; null if it has no such connection.
+    /// </param>
     public IReadOnlyList<string> LikelyAddressesOf(Raft.Core.Member member, string? announced) =>
     [
         .. Distinct([announced, AddressOnOwnHost(member), member.Address])
@@ -52,8 +54,9 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
             .ToArray();
 
     /// <summary>
-    /// Guesses the address of a member that was on the same host as this node before this node's address changed: the
-    /// new host with the member's old port, since the machine may have a new IP address. Otherwise null.
+    /// Guesses a member's new address after this machine's IP address has changed. A member that was on the same
+    /// machine has moved too, so the guess is the new host with the member's old port. Returns null for other members,
+    /// or if the host has not changed.
     /// </summary>
     private string? AddressOnOwnHost(Raft.Core.Member member)
     {

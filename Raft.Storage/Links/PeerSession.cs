@@ -40,7 +40,8 @@ public sealed class PeerFrameContext
 
 /// <summary>
 /// Reads the frames of a connection from another node, after the handshake. A frame starts with its length, not
-/// counting this field (4 bytes, little-endian), and its kind (1 byte). The kinds 10 to 12 are reserved for the host.
+/// counting this field (4 bytes, little-endian), and its kind (1 byte). The kinds 10 to 12 are reserved for messages of
+/// the application that hosts the node.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public static class PeerSession
@@ -86,7 +87,10 @@ public static class PeerSession
         }
     }
 
-    /// <summary>Dispatches the complete frames. Returns the length of the next one, or 0 if it is unknown.</summary>
+    /// <summary>
+    /// Dispatches all complete frames. Returns the length of the incomplete frame that follows, or 0 if its length has
+    /// not arrived yet.
+    /// </summary>
     private static int DispatchFrames(TransportReader input, int from, IPeerReceiver receiver, PeerFrameContext scratch)
     {
         while (true)

@@ -5,12 +5,14 @@ namespace Raft.Storage;
 
 /// <summary>
 /// Encodes each Raft message as one frame, for programs that host a <see cref="RaftServer"/> on their own transport.
-/// <see cref="RaftFrameReader"/> decodes them. All releases interoperate: a later one only appends fields, which an
-/// earlier one ignores.
+/// <see cref="RaftFrameReader"/> decodes the frames. All releases interoperate: newer releases only append fields, and
+/// older releases ignore those fields.
 /// </summary>
 /// <param name="destination">Receives the frames.</param>
 public sealed class RaftFrameWriter(IBufferWriter<byte> destination)
 {
+    // The format also has fields for this library's own transport (wall clock, snapshot permit, status flags). They are
+    // not part of Raft, so this writer leaves them zero.
     private readonly Queue _queue = new(destination);
 
     /// <summary>Writes a message, including a copy of its payloads.</summary>

@@ -5,15 +5,16 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Shares a member's disk between the log and the next snapshot. Only a snapshot can shorten the log, so a disk without
-/// space for one would stay full for ever. A snapshot is therefore due while it still fits, and the leader refuses
-/// writes that would leave too little space for the next snapshot.
+/// Divides a member's disk space between the log and the next snapshot. Only a snapshot can shorten the log, so a disk
+/// with no space for a snapshot would stay full for ever. To prevent that, a snapshot is taken while it still fits, and
+/// the leader refuses writes that would leave too little space for the next snapshot.
 /// </summary>
 /// <remarks>
-/// As the disk fills, writes are refused in stages, each of which preserves space for the later ones: first entries
-/// that add data, then all entries, then the snapshot being written, and last the log's own writes. The next snapshot
-/// is assumed to be no larger than the latest one plus the log. Methods and properties need the consensus lock unless
-/// they are documented as thread-safe.
+/// As the disk fills, writes are refused in four stages, so that the more important writes still find space. Entries
+/// that add data are refused when the free space falls below the next snapshot's size plus <c>Reserve</c>. A snapshot
+/// being written is abandoned at half of the reserve. All entries are refused at a quarter, and the log's own writes
+/// fail at an eighth. The next snapshot is assumed to be no larger than the latest one plus the log. Methods and
+/// properties need the consensus lock unless they are documented as thread-safe.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
 public sealed class DiskBudget
@@ -30,14 +31,23 @@ public sealed class DiskBudget
     private readonly HashSet<int> _fullMembers = [];
     private ReplicaFiles? _files;
     private long _diskSize;
+
+    // The required free space minus the log's size, as of the last Measure. Adding the current log size accounts for
+    // the growth since then.
     private long _neededBesideLog;
+
+    // The log's size at the last Check.
     private long _logSize;
     private volatile bool _isLimitedByDisk;
     private volatile bool _isFilling;
 
-    // Whether so many followers report a full disk that the other voters are no majority.
+    // Whether the voters that still have disk space are too few to form a majority.
     private bool _lacksMajority;
+
+    // Whether the last attempt to take a snapshot succeeded. If not, twice the space is kept for the next one.
     private bool _canSave = true;
+
+    // When writes began to be refused, in monotonic milliseconds; 0 while they are accepted.
     private long _refusingSince;
 
     internal DiskBudget(Func<long> maxLogBytes, Func<long> maxSnapshotBytes, TimeProvider time, ILogger logger) =>
@@ -53,6 +63,7 @@ public sealed class DiskBudget
         get
         {
             long free = Log.FreeBytes;
+            // A huge value means that the space is unlimited or unknown; adding to it could overflow.
             long available = free > long.MaxValue / 2 ? free
                 : free + _files!.Snapshots.UnfinishedBytes + Log.FileSize - _files.Snapshots.Size - Reserve;
             return Math.Min(_maxLogBytes(), Math.Max(available / 3, Reserve / 2));
@@ -62,15 +73,16 @@ public sealed class DiskBudget
     /// <summary>Whether the disk space, and not the configuration, limits the log. Thread-safe.</summary>
     internal bool IsLimitedByDisk => _isLimitedByDisk;
 
-    /// <summary>Whether the log fills a small disk so fast that the next check is due soon. Thread-safe.</summary>
+    /// <summary>
+    /// Whether disk space limits the log, and the log grew by over 1/64 of that limit since the last check. Checks then
+    /// run more often. Thread-safe.
+    /// </summary>
     internal bool IsFilling => _isFilling;
 
     /// <summary>Whether this member's disk is too full for more data. Thread-safe.</summary>
     public bool IsFull => Log.FreeBytes < RequiredFreeBytes;
 
-    /// <summary>
-    /// The space that is kept free when writes that add data are refused: a sixteenth of the disk, and at most 64 MB.
-    /// </summary>
+    /// <summary>The safety margin of free space: a sixteenth of the disk, between 1 and 64 MB.</summary>
     private long Reserve => Math.Clamp(_diskSize / 16, Megabyte, 64 * Megabyte);
 
     /// <summary>
@@ -175,9 +187,17 @@ public sealed class DiskBudget
     }
 
     /// <summary>
-    /// Reports a new snapshot to Raft, and limits the tail that the log keeps to what fits. The tail includes the
-    /// entries that <see cref="SnapshotManager.RetainAfter"/> asks for, up to half of the log's limit.
+    /// Reports a new snapshot to Raft, which then compacts the log. Raft normally keeps some entries before the
+    /// snapshot (the "tail") for lagging followers. Its options are changed for this one call, so that the tail fits
+    /// the disk.
     /// </summary>
+    /// <param name="server">This member's server.</param>
+    /// <param name="id">The new snapshot.</param>
+    /// <param name="keepsTail">False to keep no entries for lagging followers.</param>
+    /// <param name="retained">
+    /// The number of entries that an outside reader, such as an archiver, still needs. They are kept too, up to half of
+    /// <see cref="LogLimit"/>.
+    /// </param>
     internal void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
     {
         RaftOptions options = server.Options;
@@ -214,13 +234,14 @@ public sealed class DiskBudget
     private void TransferLeadership(RaftServer server)
     {
         bool HasSpace(int voter) => voter != server.NodeId && !_fullMembers.Contains(voter);
+        // Choose the most up-to-date voter that has space, has not lost its data, and has replied recently.
         if (server.Role == RaftRole.Leader && HaveMajority(server, HasSpace) && server.Status().Peers
             .Where(peer => HasSpace(peer.Id) && peer is { IsVoter: true, IsWiped: false }
                 && peer.Silence < server.Options.ElectionTimeout)
-            .MaxBy(peer => peer.Match) is { Id: > 0 and var other })
+            .MaxBy(peer => peer.Match) is { Id: > 0 and var successor })
         {
-            _logger.LogWarning("Node {NodeId} has room on its disk and is to lead", other);
-            server.TransferLeadership(other);
+            _logger.LogWarning("Node {NodeId} has room on its disk and is to lead", successor);
+            server.TransferLeadership(successor);
         }
     }
 

@@ -26,13 +26,14 @@ public enum BatchContent
 }
 
 /// <summary>
-/// The low-level Raft node, on which <see cref="RaftNode{TResult}"/> is built. It allocates nothing per request: the
-/// program passes a value of its own, the waiter, with each proposal and read, and gets it back in one callback of
-/// <see cref="IReplicaHost{TWaiter}"/>.
+/// The low-level Raft node, on which <see cref="RaftNode{TResult}"/> is built. It allocates nothing per request.
+/// Instead of getting a task, the caller passes a value of its own, the "waiter", with each proposal and read. When the
+/// request ends, one callback of <see cref="IReplicaHost{TWaiter}"/> returns the waiter with the outcome.
 /// </summary>
 /// <remarks>
-/// <see cref="TryPropose"/> and <see cref="TryRead"/> take one step (one input to Raft, under the consensus lock) for
-/// each request. <see cref="Submit{TState}"/> takes one for a whole batch, and copies nothing.
+/// A "step" is one input to Raft, processed under the consensus lock. <see cref="TryPropose"/> and
+/// <see cref="TryRead"/> take one step for each request. <see cref="Submit{TState}"/> takes one step for a whole batch
+/// of requests, and does not copy their payloads.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
 [Experimental(LowLevelApi.Id)]
@@ -77,7 +78,10 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <inheritdoc/>
     public override bool ReachesLeader => Driver.Forwarding.ReachesLeader;
 
-    /// <summary>Identifies this run of the member in its <see cref="ProposalId"/>s; 0 before the start.</summary>
+    /// <summary>
+    /// Identifies this run of the node, from start to exit. With a sequence number it forms a <see cref="ProposalId"/>,
+    /// by which the leader drops duplicates. It is 0 before the start.
+    /// </summary>
     public long Session => Driver.Forwarding.Session;
 
     /// <summary>Statistics since the start.</summary>
@@ -93,8 +97,8 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     public long? LeaderTime => Driver.LeaderTime.Now;
 
     /// <summary>
-    /// Within a step: whether proposals are queued or forwarded. To keep their order, a new one must then go through
-    /// <see cref="Forward"/> even on the leader.
+    /// Within a step: whether earlier proposals are still queued for a leader or on their way to it. If so, a new
+    /// proposal must go through <see cref="Forward"/> even on the leader, so that it does not overtake them.
     /// </summary>
     public bool IsForwarding => Driver.Forwarding.HasProposals;
 
@@ -128,13 +132,16 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <returns>The result of <paramref name="append"/>. A callback follows only if it is accepted.</returns>
     public ProposeResult Propose(EntryProposal append, TWaiter waiter) => Driver.Propose(append, waiter);
 
-    /// <summary>Whether this member has synced an entry, and how many others are known to have.</summary>
+    /// <summary>
+    /// Whether this member has the entry on disk (IsLocal), and how many other members are known to have it (Others).
+    /// </summary>
     /// <remarks>A follower asks the leader in the background, so only a later call has current figures.</remarks>
     public (bool IsLocal, int Others) CountCopies(long index) => Driver.CountCopies(index);
 
     /// <summary>
-    /// Runs a batch of <see cref="Append"/>, <see cref="Forward"/> and <see cref="RequestRead"/> as one step, and
-    /// replicates it. On a socket loop the messages leave at the end of its iteration, once for all connections.
+    /// Runs a batch of <see cref="Append"/>, <see cref="Forward"/> and <see cref="RequestRead"/> calls as one step, and
+    /// replicates the new entries. If called on the network event loop (<see cref="SocketLoop"/>), replication is
+    /// deferred to the end of the loop's iteration, so that the batches of all connections share their messages.
     /// </summary>
     /// <param name="content">What the batch may do.</param>
     /// <param name="state">Is passed to the batch, which then needs no closure.</param>
@@ -187,12 +194,12 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     /// <summary>Within a batch, on the leader: appends an entry. The program does its own admission check.</summary>
     /// <param name="payload">
-    /// The payload, which must not be modified afterwards. It needs a <see cref="ProposalHeader"/> only if its first
-    /// bytes could be mistaken for one.
+    /// The payload, which must not be modified afterwards. A <see cref="ProposalHeader"/> (a prefix with the proposal's
+    /// id) is optional, unless the payload's first bytes could be mistaken for such a header.
     /// </param>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="id">The id of the entry.</param>
-    /// <returns>A callback follows only if it is accepted.</returns>
+    /// <returns>Whether the entry was accepted. Only then does a callback follow.</returns>
     public ProposeResult Append(ReadOnlyMemory<byte> payload, in TWaiter waiter, out EntryId id)
     {
         ProposeResult result = ServerOfStep().Propose(payload, out id);
@@ -207,7 +214,8 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     /// <summary>Within a batch: queues a proposal for the current or next leader, which may be this member.</summary>
     /// <param name="payload">
-    /// Begins with a <see cref="ProposalHeader"/> of <see cref="Session"/>. It is not copied.
+    /// The payload, which is not copied. It must begin with a <see cref="ProposalHeader"/> that contains this node's
+    /// <see cref="Session"/>.
     /// </param>
     /// <param name="waiter">Identifies the proposal.</param>
     public void Forward(Memory<byte> payload, in TWaiter waiter)

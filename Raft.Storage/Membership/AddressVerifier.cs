@@ -2,7 +2,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Verifies which node is at an address, before the address enters the configuration. A member is recognized by its
-/// handshake; a joining node, which has no id yet, by its <see cref="ClusterMembership.Instance"/>.
+/// handshake. A joining node has no node id yet, so it is recognized by its "instance": a random id of its current run
+/// (<see cref="ClusterMembership.Instance"/>).
 /// </summary>
 internal sealed class AddressVerifier(MembershipContext context)
 {
@@ -30,7 +31,9 @@ internal sealed class AddressVerifier(MembershipContext context)
             $"address {address} {problem}: set {context.SettingNames.Address} to where the other nodes reach this one";
     }
 
-    /// <summary>Whether a registered address belongs to a joining node, which may use another name for it.</summary>
+    /// <summary>
+    /// Whether an address in the configuration leads to the joining node, possibly under another host name.
+    /// </summary>
     /// <param name="registered">The address in the configuration.</param>
     /// <param name="address">The address that the joining node gave.</param>
     /// <param name="instance">The instance of the joining node.</param>
@@ -44,6 +47,7 @@ internal sealed class AddressVerifier(MembershipContext context)
         {
             MembershipReply reply =
                 await context.Protocol.GetInstanceAsync(registered, limit.Token).ConfigureAwait(false);
+            // Without an instance to compare, check whether both names resolve to a common address.
             return IsWithheld(reply)
                 ? (await HostNames.ResolveAsync(registered, limit.Token).ConfigureAwait(false))
                     .Intersect(await HostNames.ResolveAsync(address, limit.Token).ConfigureAwait(false)).Any()

@@ -5,7 +5,7 @@ namespace Raft.Storage;
 /// <summary>An inbound or outbound connection between two nodes, with the operations of its handshake.</summary>
 internal sealed class NodeConnection(Transport transport) : IDisposable
 {
-    // The peer is not admitted yet during the handshake, so limit how much it can make this node buffer.
+    // During the handshake the peer is not yet trusted, so limit how much it can make this node buffer.
     private const int MaxHandshakeFrame = 4096;
 
     public Transport Transport => transport;

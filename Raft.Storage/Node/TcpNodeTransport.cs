@@ -39,10 +39,13 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
     }
 
     /// <summary>
-    /// Where a node listens by default. Debian maps the machine's own name to 127.0.1.1 in /etc/hosts, which other
-    /// machines cannot reach. They resolve the name to an address that this node cannot know, so in that case the node
-    /// listens on all addresses.
+    /// Chooses the default address to listen on: normally the first address to which the node's host name resolves.
     /// </summary>
+    /// <remarks>
+    /// The exception is a machine whose own name resolves to a loopback address, as on Debian (127.0.1.1 in
+    /// /etc/hosts). Other machines resolve that name to a real address, which this node cannot know. The node then
+    /// listens on all addresses.
+    /// </remarks>
     internal static IPAddress ListenAddress(string host, IPAddress[] resolved, string machineName)
     {
         IPAddress first = resolved.Length > 0 ? resolved[0] : throw new SocketException((int)SocketError.HostNotFound);
@@ -102,6 +105,7 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
             }, cancellation).ConfigureAwait(false));
     }
 
+    /// <summary>Sets TCP_USER_TIMEOUT, so that a dead peer is detected without minutes of retransmissions.</summary>
     private Transport WithUserTimeout(Transport transport)
     {
         transport.SetUserTimeout(options.Raft.ElectionTimeout * 4);

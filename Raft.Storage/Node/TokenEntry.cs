@@ -1,10 +1,13 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The header of an entry with an idempotency token: a fixed 16-byte magic prefix and the 16-byte token, followed by
-/// the payload. A payload without a token that itself begins with that prefix is escaped: it gets a header with a
-/// reserved token.
+/// Encodes log entries that carry an idempotency token, a client-chosen id by which retries are recognized. Such an
+/// entry has a header before its payload: a fixed 16-byte magic prefix and the 16-byte token.
 /// </summary>
+/// <remarks>
+/// An entry without a token normally has no header. But a payload that happens to begin with the magic prefix would be
+/// misread. Such a payload is escaped: it gets a header with the reserved token <see cref="NoToken"/>.
+/// </remarks>
 internal static class TokenEntry
 {
     public const int HeaderSize = 2 * Size;

@@ -69,5 +69,7 @@ internal static class ReplyTranslation
         }
     }
 
-    private static int Number(ReadOnlySpan<byte> line) => Utf8Parser.TryParse(line[1..], out int number, out _) ? number : -1;
+    /// <summary>The length or count after the type byte; -1 for a RESP2 null or if there is no number.</summary>
+    private static int Number(ReadOnlySpan<byte> line) =>
+        Utf8Parser.TryParse(line[1..], out int number, out _) ? number : -1;
 }

@@ -8,9 +8,10 @@ namespace Redis.Server.Protocol;
 internal delegate void ErrorListener(ReadOnlySpan<byte> text);
 
 /// <summary>
-/// Writes RESP2 or RESP3 replies into a growing pooled buffer, or a chain of blocks for long client replies. For a
-/// RESP2 client, RESP3 types are downgraded as in Redis: a map to a flat array, a set or push to an array, a double to
-/// a bulk string, a boolean to 0 or 1, and null to $-1.
+/// Writes RESP2 or RESP3 replies into a growing pooled buffer. With <see cref="UsesBlocks"/>, each full buffer moves to
+/// a list of blocks instead of growing further, and the buffer holds only the end of the reply. For a RESP2 client,
+/// RESP3 types are downgraded as in Redis: a map to a flat array, a set or push to an array, a double to a bulk string,
+/// a boolean to 0 or 1, and null to $-1.
 /// </summary>
 internal sealed class RespWriter : IDisposable
 {
@@ -35,13 +36,15 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>
-    /// Whether replies have the format of Redis 7.0. Scripts use this format while the group has members of release
-    /// 0.1.0: a script can store a reply, so different formats would make the replicas diverge.
+    /// Whether replies have the format of Redis 7.0, as in release 0.1.0 of this server. A script can store a reply, so
+    /// all replicas must use the same format or they would diverge. Scripts therefore use the old format while the Raft
+    /// group has members of that release.
     /// </summary>
     public bool UsesRedis70Format { get; set; }
 
     /// <summary>
-    /// Whether doubles use the shortest digits instead of Grisu2's, as in scripts of earlier releases.
+    /// Whether doubles are printed with the fewest possible digits, as scripts in earlier releases saw them. Otherwise
+    /// Redis's algorithm, Grisu2, is used.
     /// </summary>
     public bool UsesShortestDigits { get; set; }
 
@@ -68,7 +71,10 @@ internal sealed class RespWriter : IDisposable
     /// </summary>
     public int DeferralThreshold { get; set; } = int.MaxValue;
 
-    /// <summary>Whether the reply was dropped for exceeding <see cref="DeferralThreshold"/>.</summary>
+    /// <summary>
+    /// Whether the reply was dropped for exceeding <see cref="DeferralThreshold"/>. This is unrelated to
+    /// <see cref="BeginDeferred"/>.
+    /// </summary>
     public bool IsDeferred { get; private set; }
 
     /// <summary>
@@ -141,7 +147,7 @@ internal sealed class RespWriter : IDisposable
         _length = 0;
         _blocks?.Clear();
         ErrorCount = 0;
-        IsMuted &= !IsDropped;
+        IsMuted &= !IsDropped; // undo the muting by Drop
         IsDropped = false;
         IsDeferred = false;
         IsOutOfMemory = false;
@@ -422,18 +428,18 @@ internal sealed class RespWriter : IDisposable
             return;
         }
 
-        int before = Length - _length;
+        int bytesInBlocks = Length - _length;
         Reserve(size);
         if (IsDropped)
             return;
-        if (Length - _length > before)
+        if (Length - _length > bytesInBlocks)
         {
             // Reserve moved the full buffer into the blocks, so the header goes there.
             _blocks!.Insert(offset, header[..size]);
             return;
         }
 
-        offset -= before;
+        offset -= bytesInBlocks;
         _buffer.AsSpan(offset, _length - offset).CopyTo(_buffer.AsSpan(offset + size));
         header[..size].CopyTo(_buffer.AsSpan(offset));
         _length += size;
@@ -498,6 +504,8 @@ internal sealed class RespWriter : IDisposable
 
         if (MayGrowTo is { } mayGrowTo && Length > MaxRetainedSize && !mayGrowTo((long)Length + size))
             Drop();
+        // If the buffer would exceed the block size, it becomes a block and a new buffer is started. Otherwise it is
+        // replaced by a buffer of at least twice the size, up to the maximum.
         bool isFull = _blocks is not null && _length > 0 && _length + (long)size > ReplyBlocks.BlockSize;
         long maxSize = _blocks is null ? Array.MaxLength : ReplyBlocks.BlockSize;
         long doubled = isFull ? maxSize : Math.Min(maxSize, Math.Max(_buffer.Length * 2L, InitialSize));

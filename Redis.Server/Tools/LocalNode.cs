@@ -2,7 +2,9 @@ using System.Diagnostics;
 
 namespace Redis.Server.Tools;
 
-/// <summary>A node of <c>local-cluster</c>: a child process that exits when this process does.</summary>
+/// <summary>
+/// A server started by the <c>local-cluster</c> tool: a child process that exits when this process does.
+/// </summary>
 internal sealed class LocalNode : IDisposable
 {
     /// <summary>The environment variable that makes a node stop when its standard input is closed.</summary>
@@ -38,7 +40,7 @@ internal sealed class LocalNode : IDisposable
     {
         ProcessStartInfo start = new(plan.Program[0], [.. plan.Program.Skip(1), .. plan.ArgumentsOf(number)])
         {
-            RedirectStandardInput = true, // closed even if this process is killed
+            RedirectStandardInput = true, // the pipe closes even if this process is killed, which stops the node
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };

@@ -4,9 +4,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// On the leader, removes a member that a newer node has replaced (see <see cref="AbsentMembers"/>) and that has been
-/// unreachable for <see cref="MembershipOptions.RemoveDeadAfter"/>. Followers track absences too, so that a change of
-/// leader does not restart the wait.
+/// On the leader, removes a dead member from the configuration. A member counts as dead if it has been unreachable for
+/// <see cref="MembershipOptions.RemoveDeadAfter"/> and a node that joined later can take its place (see
+/// <see cref="AbsentMembers"/>). Followers track absences too, so that a change of leader does not restart the wait.
 /// </summary>
 internal sealed class DeadMemberRemover(MembershipContext context)
 {
@@ -24,7 +24,7 @@ internal sealed class DeadMemberRemover(MembershipContext context)
             return;
 
         int dead = _absent.FindReplaced(absentSince: now - (long)limit.TotalMilliseconds);
-        if (dead > 0)
+        if (dead > 0) // a node id; 0 if no member is dead
         {
             _isRemoving = true;
             _ = RemoveAsync(dead);
@@ -37,6 +37,7 @@ internal sealed class DeadMemberRemover(MembershipContext context)
     {
         try
         {
+            // The check returns null if the cluster keeps its quorum without this member's vote.
             if (await QuorumCheck.RunAsync(context, id).ConfigureAwait(false) is null && !IsReachable(id))
                 context.Host.Propose((server, out entry) => server.RemoveMember(id, out entry), OnResolved);
         }

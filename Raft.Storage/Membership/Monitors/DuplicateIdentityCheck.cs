@@ -17,17 +17,19 @@ internal static class DuplicateIdentityCheck
         using CancellationTokenSource limit = MembershipContext.NewTimeout(context.Options.ConnectTimeout, stopping);
         try
         {
+            // False means that the node there regards this node as removed from the cluster.
             if (!await context.Protocol.HandshakeAsync(context.NodeId, old, limit.Token).ConfigureAwait(false))
                 return;
 
-            // The old address may be another name of this very process.
+            // The old address may be another name of this very process. To find out, ask for the instance id, which is
+            // random for each run of a node.
             MembershipReply reply = await context.Protocol.GetInstanceAsync(old, limit.Token).ConfigureAwait(false);
             if (reply is not { Status: MembershipStatus.Done, Text.Length: > 0 } || reply.Text == context.Instance)
                 return;
         }
         catch (IOException)
         {
-            // The node has simply moved.
+            // No node with this identity answers at the old address, so this node has simply moved.
             return;
         }
 

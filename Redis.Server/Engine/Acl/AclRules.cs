@@ -61,12 +61,13 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
         List<string> words = [];
         foreach (string word in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
         {
-            // Before version 0.3.0 the pattern %RW~* was written as ~*, which no other pattern may follow.
+            // Releases before 0.3.0 stored %RW~* as ~*. The parser rejects any key pattern after ~*, so if one follows,
+            // change the ~* back to %RW~*.
             if (words is [.., "~*" or "(~*"] && word.TrimStart('"') is ['~' or '%', ..])
                 words[^1] = words[^1].Replace("~*", KeyPattern.ReadWriteAll, StringComparison.Ordinal);
 
-            // Version 0.1.0 did not escape spaces in a first argument: "+select|a b". Only commands and selectors can
-            // follow such a rule, so any other word is part of the argument.
+            // Release 0.1.0 did not escape spaces in a rule that allows a specific first argument, as in "+select|a b".
+            // Only command rules and selectors can follow such a rule, so any other word is part of the argument.
             if (words is [.., ['+', ..] last] && last.Contains('|') && word[0] is not ('+' or '-' or '(' or '"'))
                 words[^1] = $"{last} {word}";
             else
@@ -87,24 +88,25 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
     {
         merged = [];
         unmatched = "";
-        string? open = null;
+        string? pending = null;
         foreach (string rule in rules)
         {
-            if (open is null && rule.StartsWith('(') && !rule.EndsWith(')'))
+            if (pending is null && rule.StartsWith('(') && !rule.EndsWith(')'))
             {
-                open = unmatched = rule;
+                pending = unmatched = rule;
                 continue;
             }
 
-            open = open is null ? rule : $"{open} {rule}";
-            if (rule.EndsWith(')') || !open.StartsWith('(') || ReferenceEquals(open, rule))
+            pending = pending is null ? rule : $"{pending} {rule}";
+            // A rule is complete at a selector's closing parenthesis, or at once if the word is outside any selector.
+            if (rule.EndsWith(')') || !pending.StartsWith('(') || ReferenceEquals(pending, rule))
             {
-                merged.Add(open);
-                open = null;
+                merged.Add(pending);
+                pending = null;
             }
         }
 
-        return open is null;
+        return pending is null;
     }
 
     private static string Unquoted(string rule) =>
@@ -119,7 +121,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
             case "":
                 return AclRuleError.None;
             case "on" or "off":
-                rights.IsEnabled = rule.Length == 2;
+                rights.IsEnabled = rule.Length == 2; // "on"
                 return AclRuleError.None;
             case "nopass":
                 rights.NeedsNoPassword = true;

@@ -32,7 +32,10 @@ internal sealed class AclSelector
         Channels = [.. Channels],
     };
 
-    /// <summary>Checks the command, then its keys, then its channels, and returns the first denial.</summary>
+    /// <summary>
+    /// Checks the command, then its keys, then its channels. Returns the first denial with the position of the denied
+    /// argument, or the default value if everything is allowed.
+    /// </summary>
     public AclDenial Check(Command command, CommandArgs args, List<KeyPosition> keys)
     {
         if (!Commands.Allows(command, args))

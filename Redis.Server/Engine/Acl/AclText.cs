@@ -6,6 +6,10 @@ namespace Redis.Server.Engine;
 /// Serializes users for ACL LIST, configuration files and messages between nodes. The strings are Latin-1, so each char
 /// represents one byte.
 /// </summary>
+/// <remarks>
+/// Several methods take <c>isStored</c>, which is true if the text will be parsed again; the key pattern %RW~* is then
+/// not shortened to ~*. The <c>describe</c> parameter turns a selector's commands into rules.
+/// </remarks>
 internal static class AclText
 {
     public static string Decode(ReadOnlySpan<byte> bytes) => Encoding.Latin1.GetString(bytes);
@@ -29,7 +33,8 @@ internal static class AclText
     public static string Rules(AclRights rights) => Joined(List(rights, isStored: true));
 
     /// <summary>
-    /// Serializes rights without the rules about unimplemented commands, which release 0.2.0 cannot parse.
+    /// Like <see cref="Rules(AclRights)"/>, for nodes of release 0.2.0. It omits rules that name Redis commands which
+    /// this server does not implement, because that release cannot parse them.
     /// </summary>
     public static string PortableRules(AclRights rights) =>
         Joined(List(rights, static commands => commands.Rules.Where(rule => !UnimplementedCommands.AreNamedBy(rule)),
@@ -72,6 +77,7 @@ internal static class AclText
     private static string Joined(IEnumerable<string> rules) =>
         string.Join(' ', rules.Select(rule => HasSpace(rule) && !IsSelector(rule) ? Quoted(rule) : rule));
 
+    /// <summary>The rules of the root selector, followed by each further selector in parentheses.</summary>
     private static IEnumerable<string> Permitted(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
         bool isStored) =>
     [
@@ -100,6 +106,7 @@ internal static class AclText
     /// <summary>Splits a selector into words, as it is written in a file.</summary>
     private static string[] WordsOf(string rule) => IsSelector(rule) ? rule.Split(' ') : [rule];
 
+    /// <summary>Whether a word needs no quoting.</summary>
     private static bool IsPlain(string word) =>
         word.Length > 0 && !HasSpace(word) && !word.AsSpan().ContainsAny('"', '\'');
 

@@ -15,10 +15,14 @@ internal enum KeyPermissions
 /// <param name="Permissions">The access granted to matching keys.</param>
 internal sealed record KeyPattern(byte[] Glob, KeyPermissions Permissions)
 {
-    /// <summary>Grants the same access as ~*, but other patterns may follow it.</summary>
+    /// <summary>
+    /// Grants the same access as ~*. Redis rejects further key patterns after ~*, but accepts them after this form.
+    /// </summary>
     public const string ReadWriteAll = "%RW~*";
 
-    /// <summary>The rule to persist: parsing it yields exactly this pattern.</summary>
+    /// <summary>
+    /// The rule to persist. It avoids ~*, which would be parsed as allkeys instead of as this pattern.
+    /// </summary>
     public string StoredRule => Rule is "~*" ? ReadWriteAll : Rule;
 
     /// <summary>The pattern as an ACL rule.</summary>

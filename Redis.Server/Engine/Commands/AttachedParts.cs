@@ -3,8 +3,9 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// State that other code attaches to an object such as a <see cref="CommandContext"/>, one instance per type. The owner
-/// need not know these types; the code that uses a type declares an extension property for it.
+/// Lets a feature attach its own state (a "part") to an owner such as a <see cref="CommandContext"/>, without the owner
+/// knowing the feature. It works like a dictionary from type to instance, but each type has a fixed array index. A
+/// feature usually exposes its part through an extension property on the owner.
 /// </summary>
 internal sealed class AttachedParts<TOwner>(TOwner owner)
 {
@@ -28,6 +29,7 @@ internal sealed class AttachedParts<TOwner>(TOwner owner)
         return part;
     }
 
+    /// <summary>The array index of a type, assigned when the type is first used.</summary>
     private static class Place<T>
     {
         public static readonly int Index = PartTypes.Next();

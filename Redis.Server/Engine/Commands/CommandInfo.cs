@@ -76,6 +76,7 @@ internal static class CommandInfo
 
     private static void WriteFlags(CommandFlags flags, RespWriter reply)
     {
+        // These flags are internal, and are not shown to clients.
         flags &= ~(CommandFlags.MayReplicate | CommandFlags.Local | CommandFlags.Logged);
         reply.SetHeader(System.Numerics.BitOperations.PopCount((uint)flags));
         foreach ((CommandFlags flag, byte[] name) in FlagNames)
@@ -175,6 +176,7 @@ internal static class CommandInfo
     {
         if (command.Keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range } only])
             return (only.Position, only.LastKey >= 0 ? only.Position + only.LastKey : only.LastKey, only.Step);
+        // A non-negative LastKey is relative to the first key. A negative one counts from the end of the arguments.
         int first = int.MaxValue, last = 0;
         foreach (KeySpec spec in command.Keys)
         {
@@ -183,7 +185,7 @@ internal static class CommandInfo
                 continue;
             first = Math.Min(first, spec.Position);
             int end = spec.LastKey >= 0 ? spec.Position + spec.LastKey : spec.LastKey;
-            last = (uint)end > (uint)last ? end : last;
+            last = (uint)end > (uint)last ? end : last; // as unsigned, a negative end is later than any other
         }
 
         return first == int.MaxValue ? (0, 0, 0) : (first, last, 1);

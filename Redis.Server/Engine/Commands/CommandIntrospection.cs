@@ -65,7 +65,7 @@ internal static class CommandIntrospection
             return;
         }
 
-        int place = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred();
         int count = 0;
         foreach (Command command in table.Commands.SelectMany(command => command.Subcommands.Prepend(command)))
         {
@@ -75,7 +75,7 @@ internal static class CommandIntrospection
             count++;
         }
 
-        reply.EndDeferred(place, '*', count);
+        reply.EndDeferred(headerOffset, '*', count);
     }
 
     /// <summary>COMMAND GETKEYS command …</summary>
@@ -114,6 +114,7 @@ internal static class CommandIntrospection
     private static void GetKeys(CommandTable table, CommandArgs args, RespWriter reply, bool withFlags)
     {
         CommandArgs called = args.From(2);
+        // RAFT.ONCE wraps another command to make retries idempotent. Report the keys of the wrapped command.
         called = OnceCommand.Unwrap(table.Find(called[0]), called);
         Command? command = table.Find(called[0]);
         if (command is { Subcommands.Count: > 0 } && called.Count > 1)

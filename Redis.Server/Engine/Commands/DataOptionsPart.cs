@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Saves and restores the replicated data options in snapshots.</summary>
+/// <summary>
+/// Saves and restores <see cref="DataOptions"/> (settings such as hash-max-listpack-entries, which must be equal on all
+/// replicas) as an extra field of a snapshot's RDB file.
+/// </summary>
 internal sealed class DataOptionsPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-data-options";

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Decides whether this shard group serves the hash slots of a request's keys. The check runs when the request is
-/// applied, because a slot may have moved to another group since the request was received.
+/// Decides whether this shard group (one of the Raft groups that divide the hash slots) serves a request's keys. The
+/// check runs when the request is applied, because a slot may have moved to another group since the request was
+/// received.
 /// </summary>
 internal interface ISlotRules
 {
@@ -13,8 +14,9 @@ internal interface ISlotRules
     void BeginRequest();
 
     /// <summary>
-    /// Called when a retried RAFT.ONCE request that changed users, functions or scripts gets its stored reply. The
-    /// change may not have reached the other shard groups yet, so the retry counts as such a change too.
+    /// Called when a client retries a change of users, functions or scripts with RAFT.ONCE (an idempotent request), and
+    /// gets the stored reply. Such a change must reach all shard groups before the client is answered. The first
+    /// attempt may not have got that far, so the reply to the retry must wait too.
     /// </summary>
     void OnMetadataChangeRepeated();
 

@@ -1,10 +1,15 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The header of a transaction that depends on WATCH (<see cref="WatchClause"/>). Layout: kind, attempt (1 byte), index
-/// and earliest expiry (8 bytes each), length of the keys (4 bytes), keys, inner payload. Requires
-/// <see cref="GroupVersion.ReplicatedWatches"/>.
+/// Encodes the header of a log entry whose transaction depends on WATCH. From this header, every node decides in the
+/// same way whether a watched key has changed. If that cannot be decided, the entry has no effect, and the client's
+/// node may propose it again as a new attempt.
 /// </summary>
+/// <remarks>
+/// Layout: the entry kind (1 byte); the attempt number (1); the log index up to which no watched key has changed (8);
+/// the earliest expiry time of a watched key (8); the length of the keys (4); the keys. The transaction follows. All
+/// members must support <see cref="GroupVersion.ReplicatedWatches"/>.
+/// </remarks>
 internal static class WatchedPayload
 {
     private const int KeysAt = 1 + 1 + 8 + 8 + 4;
@@ -21,7 +26,10 @@ internal static class WatchedPayload
         return header;
     }
 
-    /// <summary>Builds the retry of an undecided attempt that was applied at <paramref name="index"/>.</summary>
+    /// <summary>
+    /// Copies the payload for a retry: increments the attempt number, and sets the log index to
+    /// <paramref name="index"/>, at which the previous attempt was applied.
+    /// </summary>
     public static byte[] NextAttempt(ReadOnlySpan<byte> payload, long index)
     {
         byte[] next = payload.ToArray();

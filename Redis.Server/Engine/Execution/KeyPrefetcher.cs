@@ -1,16 +1,21 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Loads the table slots of several requests' keys and tokens into the processor's cache. A lookup spends most of its
-/// time on cache misses, and prefetching overlaps the misses of several lookups.
+/// Before a batch of requests runs, loads the hash table slots of their keys and idempotency tokens (RAFT.ONCE) into
+/// the processor's cache. A lookup spends most of its time on cache misses, and prefetching overlaps the misses of
+/// several lookups.
 /// </summary>
 internal sealed class KeyPrefetcher(CommandContext context)
 {
     private const int Capacity = Prefetch.MaxKeys;
 
+    // The hashes of the keys and tokens that are queued for the next Fetch.
     private readonly uint[] _keys = new uint[Capacity];
     private readonly ulong[] _tokens = new ulong[Capacity];
+
+    // A cache of token hashes by log index, so that applying an entry need not hash its token again.
     private readonly (EntryPosition Entry, ulong Hash)[] _tokensOfEntries = new (EntryPosition, ulong)[Capacity];
+
     private Keyspace? _keyspace;
     private int _keyCount;
     private int _tokenCount;
@@ -33,10 +38,11 @@ internal sealed class KeyPrefetcher(CommandContext context)
     /// </summary>
     public void Note(ReadOnlySpan<byte> payload, EntryPosition entry)
     {
+        // Strip the headers that name the ACL user and the database.
         UserPayload.Take(ref payload, out _);
         int database = DatabasePayload.Take(ref payload);
         if (database < 0)
-            return; // see CommandRunner.Unwrap
+            return; // an invalid entry that release 0.2.0 could write; it accesses no key
 
         _keyspace ??= context.Databases[database]; // usually all requests use the same database
         if (_keyspace.Number == database

@@ -1,9 +1,10 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// EXPIRE, TTL and related commands. Expiry times are stored as absolute milliseconds of cluster time. Writes count
-/// from <see cref="CommandContext.Now"/>, the timestamp of the log entry, so that all nodes store the same time. TTL
-/// counts from <see cref="CommandContext.LeaderClockNow"/>, which for a read advances even while the log is idle.
+/// EXPIRE, TTL and related commands. Expiry times are stored as Unix milliseconds by the leader's clock. EXPIRE adds
+/// its argument to the timestamp of its log entry (<see cref="CommandContext.Now"/>), so that all nodes store the same
+/// time. TTL uses the leader's current time (<see cref="CommandContext.LeaderClockNow"/>), so that the result keeps
+/// falling while no entries are written.
 /// </summary>
 internal static class ExpireCommands
 {
@@ -90,8 +91,8 @@ internal static class ExpireCommands
             return;
         }
 
-        // The cutoff is the current time, except for commands replicated from an upstream Redis: for those, no time
-        // counts as past, because the upstream server sends a DEL when the key expires.
+        // A time in the past deletes the key. ExpiryCutoff is normally the current time. For commands replicated from
+        // an upstream Redis, it lies before every time, because that server sends its own DEL when the key expires.
         if (at <= context.ExpiryCutoff)
         {
             keyspace.Remove(key);
@@ -107,7 +108,8 @@ internal static class ExpireCommands
     }
 
     /// <summary>
-    /// Evaluates NX, XX, GT and LT. A key without an expiry compares as expiring later than any time.
+    /// Evaluates NX, XX, GT and LT. <paramref name="current"/> is -1 for a key without an expiry, which compares as
+    /// expiring later than any time.
     /// </summary>
     private static bool IsConditionMet(Condition condition, long current, long at)
     {

@@ -25,6 +25,7 @@ internal static class ObjectCommands
     {
         if (!TryFind(context, args[2], out RedisValue value))
             return;
+        // Redis 7.0 has no listpack encoding for lists and sets, so its format reports the encodings that it would use.
         context.Reply.BulkString(value.Type switch
         {
             RedisType.List when context.Reply.UsesRedis70Format => "quicklist",

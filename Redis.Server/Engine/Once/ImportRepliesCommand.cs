@@ -1,10 +1,10 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Implements the internal command <c>RAFT.ANSWERS records</c>. RAFT.ONCE stores the reply to a request, so that a
-/// retry gets that reply instead of running again. When slots migrate, the source group sends their stored replies to
-/// the target group with this command, so that the target recognizes retries too. The argument holds the serialized
-/// replies.
+/// Implements the internal command <c>RAFT.ANSWERS replies</c>, which imports serialized replies from another Raft
+/// group. RAFT.ONCE stores the reply to a request, so that a retry gets that reply instead of running again. When hash
+/// slots migrate, the source group sends the replies stored for these slots to the target group, so that the target
+/// recognizes retries too.
 /// </summary>
 internal static class ImportRepliesCommand
 {

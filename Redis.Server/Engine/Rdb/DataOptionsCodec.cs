@@ -3,8 +3,9 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Encodes <see cref="DataOptions"/> as 8-byte little-endian values in a fixed order. New options are appended, and
-/// options missing from an older entry or file get their defaults.
+/// Encodes <see cref="DataOptions"/> (the settings that must be equal on all replicas) for log entries and snapshots,
+/// as 8-byte little-endian values in a fixed order. New options are appended. Options that are missing from older data
+/// get their defaults.
 /// </summary>
 internal static class DataOptionsCodec
 {
@@ -20,8 +21,8 @@ internal static class DataOptionsCodec
             options.IgnoresChecksums ? 1 : 0, options.StreamNodeMaxBytes, options.StreamNodeMaxEntries,
             options.Databases, options.SetMaxListpackEntries, options.SetMaxListpackValue,
             options.OnceRetention,
-            // The two stream options are omitted while they have their defaults, so that this node writes the same
-            // bytes as older members, which do not know them.
+            // stream-idmp-duration and stream-idmp-maxsize are omitted while they have their defaults. This node then
+            // writes the same bytes as older members, which do not know these options.
             .. options.StreamIdmp == new DataOptions().StreamIdmp
                 ? (long[])[] : [options.StreamIdmp.Duration, options.StreamIdmp.MaxSize],
         ];

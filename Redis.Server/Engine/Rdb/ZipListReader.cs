@@ -22,7 +22,7 @@ internal sealed class ZipListReader : PackedReader
         if (previous == End)
         {
             CheckEnd();
-            Position--;
+            Position--; // stay on the end byte, so that further calls return false too
             element = default;
             return false;
         }
@@ -44,6 +44,7 @@ internal sealed class ZipListReader : PackedReader
 
     private ReadOnlySpan<byte> ReadElement(byte encoding)
     {
+        // The top two bits select a string with a length of 6, 14 or 32 bits, or (3) an integer.
         switch (encoding >> 6)
         {
             case 0:
@@ -54,6 +55,8 @@ internal sealed class ZipListReader : PackedReader
                 return Take(BinaryPrimitives.ReadUInt32BigEndian(Take(4)));
         }
 
+        // Integers are returned as decimal text. IntegerDigits takes the size in bytes. The encodings 0xF1 to 0xFD hold
+        // the values 0 to 12 themselves.
         return encoding switch
         {
             0xC0 => IntegerDigits(2),

@@ -8,6 +8,6 @@ internal static class HeapSize
     /// <summary>The size of the object header and type pointer.</summary>
     public const int ObjectOverhead = 16;
 
-    /// <summary>Returns the heap size of a byte array.</summary>
+    /// <summary>Returns the heap size of a byte array, whose header and length field take 24 bytes.</summary>
     public static long Array(int length) => (length + 24L + 7) & ~7L;
 }

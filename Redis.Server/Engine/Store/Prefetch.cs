@@ -27,7 +27,9 @@ internal static unsafe class Prefetch
         Sse.Prefetch0(start + Unsafe.SizeOf<T>() - 1);
     }
 
-    /// <summary>Prefetches 100 bytes from a location.</summary>
+    /// <summary>
+    /// Prefetches the 100 bytes that begin at a location. Depending on alignment, they span two or three cache lines.
+    /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static void Bytes(ref byte location)
     {

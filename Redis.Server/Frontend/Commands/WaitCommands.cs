@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// WAIT and WAITAOF. A write is acknowledged once a majority has it on disk; these commands wait until more replicas
-/// have everything that was applied when they were called. They count the replicas that INFO replication lists: other
-/// members, including learners, and this node's external replicas.
+/// WAIT and WAITAOF. A write is acknowledged once a majority has it on disk. These commands wait for more copies of
+/// everything that was applied when they were called. They count the replicas that INFO replication lists: the other
+/// Raft members, including learners, and external replicas (Redis servers that replicate from this node).
 /// </summary>
 internal static class WaitCommands
 {
@@ -26,11 +26,11 @@ internal static class WaitCommands
     ];
 
     /// <summary>
-    /// CLIENT UNBLOCK: ends a client's WAIT, even if the WAIT has not started because earlier writes are pending.
-    /// Returns false if the client has no WAIT. Apply thread only.
+    /// CLIENT UNBLOCK: ends a client's WAIT. Returns false if the client has no WAIT. Apply thread only.
     /// </summary>
     public static bool End(RequestStream client, UnblockReason reason)
     {
+        // The WAIT may still be queued after earlier writes. Create its signal now, so that it ends when it starts.
         if (client.Wait is null
             && client.Newest is { State: RequestState.Ready, Command: { } command }
             && Rows.Contains(command))
@@ -41,6 +41,7 @@ internal static class WaitCommands
         return client.Wait?.TrySetResult(reason) == true;
     }
 
+    /// <summary>Returns true if the reply has been written, or false if it follows asynchronously.</summary>
     private static bool Wait(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryParse(client, args, reply, out WaitCondition wanted))
@@ -86,6 +87,7 @@ internal static class WaitCommands
         while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasInputEnded
             && !unblocked.Task.IsCompleted);
         client.Requests.Wait = null;
+        // Cancelling fails if CLIENT UNBLOCK came first. With its ERROR option, the reply is an error.
         bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
         client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
         {
@@ -96,6 +98,7 @@ internal static class WaitCommands
         });
     }
 
+    /// <summary>Whether this node has the awaited entry on disk, and how many replicas have it.</summary>
     private static (bool IsLocal, int Others) Count(ClientConnection client, WaitCondition wanted)
     {
         (bool isLocal, int others) = client.Services.Host.Consensus.CountCopies(wanted.Index);
@@ -126,8 +129,8 @@ internal static class WaitCommands
     }
 
     /// <summary>
-    /// The condition to wait for: enough members have the entry at Index on disk, or external replicas have reached
-    /// Offset.
+    /// The condition to wait for. A Raft member counts once it has the log entry at Index on disk. An external replica
+    /// counts once it has acknowledged the replication offset Offset.
     /// </summary>
     private readonly record struct WaitCondition(WaitArguments Arguments, long Deadline, long Index, long Offset)
     {

@@ -2,6 +2,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// An option whose value is one of a fixed set of strings, or several of them if it has the MultiWord flag.
+/// <see cref="Parse"/> and the optional <paramref name="check"/> return null for a valid value, otherwise the error
+/// text.
 /// </summary>
 internal sealed class ChoiceOption(
     string name, string initial, IReadOnlyList<string> choices, OptionFlags flags, string summary,

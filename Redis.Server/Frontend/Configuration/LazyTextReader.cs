@@ -1,6 +1,9 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Reads standard input on demand and decodes it with <see cref="TextFile"/>.</summary>
+/// <summary>
+/// Reads a configuration from standard input, which is opened only when <see cref="ReadToEnd"/> is called.
+/// <paramref name="source"/> names the input in error messages.
+/// </summary>
 internal sealed class LazyTextReader(string source, Func<Stream> open) : TextReader
 {
     /// <summary>The text that was read; empty if the input was never requested.</summary>

@@ -3,14 +3,13 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The hook through which a module connects this Raft group to others that share the hash slots. Without one, this
-/// group serves all slots.
+/// The server's interface to the sharding module, which divides the hash slots among several Raft groups and relays
+/// requests between them. Without a router, this group serves all slots.
 /// </summary>
+/// <remarks>A <see cref="RequestStream"/> is the queue of one client's unanswered requests.</remarks>
 internal interface IShardRouter
 {
-    /// <summary>
-    /// Whether the node is configured to share slots, even if it knows no other group yet. Thread-safe.
-    /// </summary>
+    /// <summary>Whether sharding is configured, even if the node knows no other group yet. Thread-safe.</summary>
     bool IsEnabled { get; }
 
     /// <summary>The groups and their slots; null while this group is alone and has all slots. Thread-safe.</summary>
@@ -37,14 +36,12 @@ internal interface IShardRouter
     bool TryRedirect(RequestStream stream, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload);
 
     /// <summary>
-    /// Defers the reply to the entry just applied until the other groups have received the entry's change. Returns
-    /// false if there is nothing to wait for. Apply thread only.
+    /// Called after an entry is applied. If the entry changed users, functions or scripts, defers its reply until the
+    /// other groups have received the change. Returns false if there is nothing to wait for. Apply thread only.
     /// </summary>
     bool TryHoldReply(RequestStream stream, RespWriter reply);
 
-    /// <summary>
-    /// Writes the reply that another group has given to the request at the head of a stream. Apply thread only.
-    /// </summary>
+    /// <summary>Writes another group's reply to the client's oldest unanswered request. Apply thread only.</summary>
     void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply);
 
     /// <summary>Ends a client's blocking command at another group; false if it has none. Thread-safe.</summary>
@@ -54,7 +51,11 @@ internal interface IShardRouter
     IPeerReceiver AcceptProxy(Transport transport, int from);
 }
 
-/// <summary>Decides which group receives a connection's requests. Network thread only.</summary>
+/// <summary>
+/// Decides which group receives a connection's requests. Parsed requests are first staged (collected into a batch) and
+/// then submitted together. The properties describe the request last passed to <see cref="TryEnter"/>. Network thread
+/// only.
+/// </summary>
 internal interface IConnectionRoute
 {
     /// <summary>Whether the latest request goes to another group.</summary>

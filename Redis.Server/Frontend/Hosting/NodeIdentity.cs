@@ -8,7 +8,9 @@ internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> fi
     /// <summary>The cluster id, 32 characters; empty outside a cluster.</summary>
     public string ClusterId => files()?.Identity.ClusterId ?? "";
 
-    /// <summary>This node's id. Before INIT or JOIN it is the configured id, or 0.</summary>
+    /// <summary>
+    /// This node's id. Until the node has created or joined a cluster, it is the configured id, or 0 if there is none.
+    /// </summary>
     public int NodeId => files()?.Identity.NodeId is > 0 and int id ? id : options.Raft.Id;
 
     /// <summary>The highest feature level that all members of the cluster support.</summary>

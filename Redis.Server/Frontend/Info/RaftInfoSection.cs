@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>INFO raft, with RedisRaft's fields.</summary>
+/// <summary>Writes INFO raft. The field names follow RedisRaft, the Raft module for Redis.</summary>
 internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, InfoRows rows,
     Func<Databases> databases, Func<string> accessWarning, ClusterMembership membership)
 {
@@ -14,6 +14,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         text.Append("# raft_version\r\n");
         Field(text, "version", ServerVersion.Text);
         Field(text, "git_sha1", ServerVersion.GitSha1);
+        // Read returns the fallback value, false, while this node runs no Raft server.
         if (!host.Consensus.Read((server, log) => WriteMember(text, server, log), false))
             WriteNonMember(text);
 
@@ -29,6 +30,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         if (string.Join("; ", membership.ForeignClusterWarnings) is { Length: > 0 } foreign)
             Field(text, "cluster_warning", foreign);
 
+        // Optional features of the server insert their own fields at named places like this one.
         rows.Write("raft_warnings", text);
         Section(text, "stats");
         Field(text, "appendreq_received", host.Consensus.Counters.AppendsReceived);
@@ -37,6 +39,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "snapshotreq_received_bytes", host.SnapshotBytesReceived);
         Field(text, "disk_free_bytes", DiskSpace.FreeBytes(options.Directory));
         Field(text, "clock_ahead_milliseconds", -host.Clocks.Correction);
+        // How often applying entries had to move from a network thread to the dedicated apply thread.
         Field(text, "exec_throttled", host.ApplyLoop.HandOverCount);
         Field(text, "num_sessions", databases().Watchers);
         CompareCommand.WriteInfo(text, host.Replica.Digests);
@@ -104,6 +107,7 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "fsync_count", log.Statistics.FsyncCount);
         Field(text, "fsync_max_microseconds", log.Statistics.FsyncMaxMicroseconds);
         Field(text, "fsync_avg_microseconds", log.Statistics.FsyncAverageMicroseconds);
+        // An entry that this node acknowledged and then lost by being restored from an old copy; normally 0.
         Field(text, "forgotten_index", server.Status().Forgotten.Index);
         WriteSnapshot(text);
         return true;
@@ -118,8 +122,8 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
             $"id={member.Id},state={state},voting={(member.IsVoter ? "yes" : "no")},addr={address},port={port}," +
             $"last_conn_secs={link?.SecondsInState ?? -1},conn_errors={link?.ConnectionsFailed ?? 0},conn_oks={link?.ConnectionsMade ?? 0},"
             + $"version={link?.Version ?? 0}")
-            + (host.Clocks.OffsetOf(member.Id) is not 0 and long error
-                ? string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={error}") : ""));
+            + (host.Clocks.OffsetOf(member.Id) is not 0 and long clockOffset
+                ? string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={clockOffset}") : ""));
     }
 
     private void WriteSnapshot(StringBuilder text)

@@ -3,10 +3,12 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Recognizes error replies after which a request has had no effect, and may be sent elsewhere or again.
+/// Recognizes the error replies which guarantee that a request had no effect. Such a request can safely be retried or
+/// sent to another node.
 /// </summary>
 internal static class SlotRefusal
 {
+    // A TRYAGAIN without further text (matched with its CR) means that the request's keys are being migrated.
     private static readonly byte[][] Prefixes =
     [
         "-MOVED "u8.ToArray(), "-ASK "u8.ToArray(), "-TRYAGAIN\r"u8.ToArray(), "-TRYAGAIN Leadership "u8.ToArray(),
@@ -30,7 +32,8 @@ internal static class SlotRefusal
     }
 
     /// <summary>
-    /// Whether the refusal may apply to all requests to the node that sent it, and not just to a key in migration.
+    /// Whether other requests to the same node may be refused too. False for ASK and for TRYAGAIN without text, which
+    /// concern only keys in migration.
     /// </summary>
     public static bool AppliesToWholeNode(ReadOnlySpan<byte> reply) =>
         IsRetryable(reply) && !IsAsk(reply) && !reply.StartsWith("-TRYAGAIN\r"u8);

@@ -40,6 +40,7 @@ internal static class AclFile
                 "WARNING: ACL errors detected, no change to the previously active ACL rules was performed").ToString();
         }
 
+        // Add the default user, unless the file defines it.
         _ = rules.Apply(rules.NewUser(), UserDirectory.DefaultRules, out AclRights rights);
         users.TryAdd(UserDirectory.DefaultName, rights);
         return null;
@@ -92,19 +93,20 @@ internal static class AclFile
     }
 
     /// <summary>
-    /// Splits a line into words. Redis splits at spaces and treats quotes as ordinary characters. Here a quote at the
-    /// start of a word or of a rule's value also begins a quoted string, which may contain spaces, because
-    /// <see cref="Save"/> writes such strings. Returns false if a word begins with an unbalanced quote.
+    /// Splits a line into words. Redis splits at spaces and treats quotes as ordinary characters. But
+    /// <see cref="Save"/> writes quoted strings, which may contain spaces. So quotes are interpreted if one appears at
+    /// the start of a word or of a rule's value. Returns false if a word begins with an unbalanced quote.
     /// </summary>
     private static bool TrySplit(string line, out List<byte[]> words)
     {
-        string[] plain = line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries);
-        if (plain.Any(BeginsQuotedValue) && InlineCommand.TrySplit(ByteText.Encode(line), out words))
+        string[] spaceSeparated = line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries);
+        if (spaceSeparated.Any(BeginsQuotedValue) && InlineCommand.TrySplit(ByteText.Encode(line), out words))
             return true;
 
-        words = [.. plain.Select(word => ByteText.Encode(word))];
-        return !plain.Any(word => word[0] is '"' or '\'');
+        words = [.. spaceSeparated.Select(word => ByteText.Encode(word))];
+        return !spaceSeparated.Any(word => word[0] is '"' or '\'');
 
+        // A value starts the word, or follows a one-character prefix such as >, or follows one of ~ & | (.
         static bool BeginsQuotedValue(string word) => word.AsSpan().IndexOfAny('"', '\'') is >= 0 and int quote
             && (quote <= 1 || word[quote - 1] is '~' or '&' or '|' or '(');
     }

@@ -14,6 +14,7 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
     private const string Yes = "password";
     private const string No = "nopass";
 
+    /// <summary>The summary as it is sent to a peer; see <see cref="Parse"/>.</summary>
     public IReadOnlyList<string> Words => [RequiresPassword ? Yes : No, Digest];
 
     /// <param name="users">The users of this node.</param>
@@ -30,6 +31,7 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
         StringBuilder text = new(clusterId);
         foreach (AclUser user in users.All)
         {
+            // Users created through the Raft log are equal on all nodes, so only locally configured users are hashed.
             bool isReplicated = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
             bool isClusterUser = user.Name == AclText.FromOption(raftOptions.ClusterUser) && user != users.Default;
             if (!isReplicated && !isClusterUser)

@@ -1,9 +1,10 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Rewrites ACL SETUSER and DELUSER into internal log commands, and applies those. The result depends on local
-/// configuration: locally defined users and acl-pubsub-default. The entry records these inputs, so that every node
-/// applies it identically. Clients cannot call the internal commands.
+/// Replicates ACL SETUSER and ACL DELUSER. Their outcome depends on the configuration of the node that receives them:
+/// its locally defined users and acl-pubsub-default. That node therefore rewrites them into the internal commands
+/// raft.setuser and raft.deluser, which carry these inputs, so that every node applies the log entry identically.
+/// Clients cannot call the internal commands.
 /// </summary>
 internal sealed class UserEntries(UserDirectory users)
 {
@@ -17,6 +18,7 @@ internal sealed class UserEntries(UserDirectory users)
 
     // Arguments of raft.setuser: the user name; whether acl-pubsub-default is allchannels; whether the user is
     // configured on the proposing node; the rules configured there; then the rules to apply.
+    // Arguments of raft.deluser: pairs of a user name and whether that user is configured on the proposing node.
     private const int FirstRule = 5;
 
     public IReadOnlyList<Command> Rows => field ??=
@@ -37,10 +39,14 @@ internal sealed class UserEntries(UserDirectory users)
         return names;
     }
 
+    /// <summary>
+    /// Describes how an internal command appears in statistics and the slow log: as the ACL subcommand that the client
+    /// sent, with the given arguments.
+    /// </summary>
     private EntryForm FormOf(ReadOnlySpan<byte> subcommand, EntryArguments arguments) =>
         new(users.Table.FindSubcommand(users.Table.Find("acl"u8)!, subcommand)!, arguments);
 
-    /// <summary>The command and the request that replace ACL SETUSER or ACL DELUSER.</summary>
+    /// <summary>Returns the internal command, and its RESP-encoded request, for ACL SETUSER or ACL DELUSER.</summary>
     public (Command Row, byte[] Frame) Rewrite(CommandArgs args, int groupVersion) =>
         args.Is(1, "setuser"u8) ? (Rows[0], RewriteSet(args, groupVersion)) : (Rows[1], RewriteDelete(args));
 
@@ -51,18 +57,19 @@ internal sealed class UserEntries(UserDirectory users)
     public bool HasInvalidRule(CommandArgs args) => users.Rules.HasInvalidRule(AclText.Decode(args, 3));
 
     /// <summary>
-    /// Maps each hashed password-removal rule back to the rule as typed, so that errors can quote the original.
+    /// The rule "&lt;password" enters the log as "!hash". This maps each such hashed rule back to what the client
+    /// typed, so that an error can quote the original.
     /// </summary>
     public static Dictionary<string, string> TypedRulesByHash(CommandArgs args)
     {
-        Dictionary<string, string> hidden = [];
+        Dictionary<string, string> typedRules = [];
         for (int i = 3; i < args.Count; i++)
         {
             if (args[i] is [(byte)'<', ..])
-                hidden[AclText.Decode(WithoutPassword(args[i]))] = AclText.Decode(args[i]);
+                typedRules[AclText.Decode(WithoutPassword(args[i]))] = AclText.Decode(args[i]);
         }
 
-        return hidden;
+        return typedRules;
     }
 
     /// <summary>
@@ -71,23 +78,23 @@ internal sealed class UserEntries(UserDirectory users)
     /// </summary>
     public string? CheckPeerLockout(CommandArgs args, ServerOptions options)
     {
-        string nodes = AclText.FromOption(options.Raft.ClusterUser);
+        string peerUser = AclText.FromOption(options.Raft.ClusterUser);
         string password = options.PeerCredentials?.Password ?? "";
-        AclRights? before = users.Find(nodes)?.Rights;
+        AclRights? before = users.Find(peerUser)?.Rights;
         bool deletes = args.Is(1, "deluser"u8);
-        if (before is null || !AllowsPeerLogin(before, password) || (deletes && nodes == UserDirectory.DefaultName))
-            return null; // nothing changes, or the command fails anyway
+        if (before is null || !AllowsPeerLogin(before, password) || (deletes && peerUser == UserDirectory.DefaultName))
+            return null; // the nodes already cannot log in, or the command fails anyway
 
         AclRights? after = before;
         for (int i = 2; i < (deletes ? args.Count : 3); i++)
         {
-            if (AclText.Decode(args[i]) == nodes)
+            if (AclText.Decode(args[i]) == peerUser)
                 after = deletes ? null : RightsAfterSetUser(before, args);
         }
 
         return after is not null && AllowsPeerLogin(after, password)
             ? null
-            : $"ERR the nodes of this cluster log in as '{nodes}' and would be locked out: see raft.cluster-user and raft.cluster-password";
+            : $"ERR the nodes of this cluster log in as '{peerUser}' and would be locked out: see raft.cluster-user and raft.cluster-password";
     }
 
     private bool AllowsPeerLogin(AclRights rights, string password) =>
@@ -103,12 +110,13 @@ internal sealed class UserEntries(UserDirectory users)
     private byte[] RewriteSet(CommandArgs args, int groupVersion)
     {
         string name = AclText.Decode(args[2]);
-        AclRights? own = users.FindLocal(name);
+        AclRights? localRights = users.FindLocal(name);
         List<byte[]> words =
         [
-            SetName, args[2].ToArray(), users.NewUsersSeeAllChannels ? Yes : No, own is null ? No : Yes,
-            AclText.Bytes(own is null ? ""
-                : groupVersion >= GroupVersion.Redis88Details ? AclText.Rules(own) : AclText.PortableRules(own)),
+            SetName, args[2].ToArray(), users.NewUsersSeeAllChannels ? Yes : No, localRights is null ? No : Yes,
+            AclText.Bytes(localRights is null ? ""
+                : groupVersion >= GroupVersion.Redis88Details ? AclText.Rules(localRights)
+                : AclText.PortableRules(localRights)),
         ];
         for (int i = 3; i < args.Count; i++)
             words.Add(WithoutPassword(args[i]));
@@ -153,8 +161,9 @@ internal sealed class UserEntries(UserDirectory users)
         else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, FirstRule), out AclRights after)
             is { } error)
         {
-            // The entry has only password hashes; the client's node can put the typed password back into the error. It
-            // must not do so for RAFT.ONCE, whose reply is stored and must be identical on all nodes.
+            // The entry has only password hashes. On the client's node, the observer puts the typed password back into
+            // the error. That is skipped inside RAFT.ONCE (an idempotent request), because its reply is stored for
+            // retries and must be identical on all nodes.
             IAclErrorObserver? observer = context.Once.IsRecording ? null : context.DenialObserver;
             context.Reply.Error($"ERR {observer?.AsTyped(error) ?? error}");
         }

@@ -8,8 +8,10 @@ internal sealed class HotKeyOptions
     private const int MaxKeys = 64;
     private const long MaxDuration = 1_000_000;
 
+    /// <summary>METRICS CPU: whether CPU time is tracked per key.</summary>
     public bool CountsTime { get; private set; }
 
+    /// <summary>METRICS NET: whether network bytes are tracked per key.</summary>
     public bool CountsBytes { get; private set; }
 
     /// <summary>COUNT: the number of keys to report.</summary>
@@ -192,7 +194,7 @@ internal sealed class HotKeyOptions
             Slots[(int)slot] = true;
         }
 
-        at += (int)count;
+        at += (int)count; // the caller skips the keyword and the count
         return true;
     }
 }

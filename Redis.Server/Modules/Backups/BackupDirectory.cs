@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Stores files in a directory. A file gets its name only after it is synced and verified, so an interruption never
-/// leaves a partial one.
+/// Stores backup files in a directory. A file is written under a temporary name, and renamed only after it is synced
+/// and verified. An interruption therefore never leaves a partial file under the final name.
 /// </summary>
 internal sealed class BackupDirectory(string directory) : IBackupStore
 {
@@ -77,6 +77,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         return new FileStream(path, options);
     }
 
+    /// <summary>Reports a permission error as an IOException, like all other failures of a store.</summary>
     private static T WithIoErrors<T>(Func<T> action)
     {
         try

@@ -1,9 +1,12 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Opens the store that a path names.</summary>
+/// <summary>
+/// Opens the backup store that a path names. A store is a directory, or a storage program: an operator's executable
+/// that implements put, get, list and delete.
+/// </summary>
 internal static class BackupStores
 {
-    /// <summary>How long a storage program may make no progress.</summary>
+    /// <summary>How long a storage program may run without progress.</summary>
     public static readonly TimeSpan DefaultTimeout = TimeSpan.FromMinutes(5);
 
     /// <summary>Opens a directory or a storage program.</summary>
@@ -13,7 +16,10 @@ internal static class BackupStores
         : File.Exists(path) ? new BackupProgram(Path.GetFullPath(path), timeout, stop)
         : throw new FormatException($"there is no directory or program '{path}'");
 
-    /// <summary>Like <see cref="Open"/>, but also accepts the file of one backup, and then returns its name.</summary>
+    /// <summary>
+    /// Like <see cref="Open"/>, but the path may also be a single backup file. The result is then the file's directory
+    /// and the file's name. Otherwise Name is null.
+    /// </summary>
     public static (IBackupStore Store, string? Name) Find(string path, TimeSpan timeout,
         CancellationToken stop) =>
         File.Exists(path) && path.EndsWith(BackupName.Extension, StringComparison.Ordinal)

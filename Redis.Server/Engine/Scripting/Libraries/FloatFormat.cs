@@ -42,6 +42,10 @@ internal static class FloatFormat
     private static int Count(ReadOnlySpan<char> digits) =>
         digits.IsEmpty ? 0 : int.Parse(digits, CultureInfo.InvariantCulture);
 
+    /// <summary>
+    /// Formats a finite, non-negative number without sign or padding. <paramref name="kind"/> is e, f or g, and
+    /// <paramref name="isAlternate"/> is the # flag, which keeps the decimal point and trailing zeros.
+    /// </summary>
     private static string Body(double value, char kind, int precision, bool isAlternate)
     {
         if (kind == 'f')
@@ -67,7 +71,8 @@ internal static class FloatFormat
     {
         const double Log10Of2 = 0.3010299956639812;
 
-        // The estimate is never too high. The loop corrects one that is too low, as when rounding adds a digit.
+        // Estimate the decimal exponent from the binary one. The estimate is never too high. If it is too low, or if
+        // rounding adds a digit, the loop raises it.
         exponent = value == 0 ? 0 : (int)Math.Floor(Math.ILogB(value) * Log10Of2);
         string digits = Digits(value, count - 1 - exponent);
         while (digits.Length > count)
@@ -79,6 +84,8 @@ internal static class FloatFormat
     /// <summary>Returns the digits of value * 10^decimals, rounded to an integer.</summary>
     private static string Digits(double value, int decimals)
     {
+        // A double is exactly a 53-bit integer times 2^exponent. Write the scaled value as a fraction of big integers,
+        // divide, and round half to even.
         int exponent = value == 0 ? 0 : Math.ILogB(value) - 52;
         BigInteger numerator = (long)Math.ScaleB(value, -exponent) * BigInteger.Pow(10, Math.Max(decimals, 0));
         BigInteger denominator = BigInteger.Pow(10, Math.Max(-decimals, 0)) << Math.Max(-exponent, 0);

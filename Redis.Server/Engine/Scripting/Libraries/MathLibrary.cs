@@ -3,12 +3,14 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Random numbers come from the log entry's
-/// deterministic generator.
+/// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Redis scripts expect 5.1, but run on 5.4
+/// here. Random numbers come from the log entry's deterministic generator, so that all replicas draw the same ones.
 /// </summary>
 internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
 {
     private readonly DeterministicRandom _seededRandom = new();
+
+    // The seeded generator after a script has called math.randomseed; otherwise null.
     private DeterministicRandom? _random;
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
@@ -17,8 +19,8 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
             ("bits", LowBits)];
 
     /// <summary>
-    /// Platform-independent functions that replace the C library's from group version
-    /// <see cref="GroupVersion.PortableMath"/>.
+    /// Functions that give identical results on every platform. They replace the C library's functions once all members
+    /// of the Raft group support them (<see cref="GroupVersion.PortableMath"/>).
     /// </summary>
     public static IEnumerable<(string Name, LuaFunction Function)> PortableFunctions =>
     [
@@ -33,7 +35,7 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
         ("number_text", NumberText), ("format_float", FormatFloat),
     ];
 
-    /// <summary>Whether the group has reached <see cref="GroupVersion.PortableMath"/>.</summary>
+    /// <summary>Whether <see cref="PortableFunctions"/> are in use.</summary>
     public bool IsPortable { get; set; }
 
     /// <summary>
@@ -83,6 +85,7 @@ internal sealed class MathLibrary(Func<DeterministicRandom> entryRandom)
         value = 0;
         foreach (byte c in text)
         {
+            // Letters of either case count from 10. Any other character gets an invalid value.
             int digit = char.IsAsciiDigit((char)c) ? c - '0' : char.IsAsciiLetter((char)c)
                 ? (c | 0x20) - 'a' + 10 : radix;
             if (digit >= radix)

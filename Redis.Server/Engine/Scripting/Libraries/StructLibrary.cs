@@ -2,7 +2,10 @@ using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
 
-/// <summary>The struct library for binary packing, compatible with Redis's copy of Roberto Ierusalimschy's.</summary>
+/// <summary>
+/// The Lua library "struct" (struct.pack, struct.unpack, struct.size), compatible with the one in Redis, which is by
+/// Roberto Ierusalimschy.
+/// </summary>
 internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxIntegerSize = 32;
@@ -85,6 +88,9 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                 ? size : throw new LuaErrorException($"integral size {size} is larger than limit of {MaxIntegerSize}");
         }
 
+        /// <summary>
+        /// Reads the decimal number after an option; returns <paramref name="absent"/> if there is none.
+        /// </summary>
         private int Number(int absent)
         {
             if (_position >= _text.Length || !char.IsAsciiDigit((char)_text[_position]))
@@ -151,7 +157,9 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
 
     private void Zero() => _output.Write("\0"u8);
 
-    /// <summary>Casts to an unsigned 64-bit integer as C compilers for x86-64 do.</summary>
+    /// <summary>
+    /// Casts to an unsigned 64-bit integer as C compilers for x86-64 do: NaN gives 2^63, and 2^64 or more gives 0.
+    /// </summary>
     private static ulong Unsigned(double value) =>
         double.IsNaN(value) ? 1UL << 63 : value >= 18446744073709551616.0 ? 0 : (ulong)value;
 
@@ -200,6 +208,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     results++;
                     break;
                 case 'c' when size == 0:
+                    // "c0" takes its length from the previous result, which the string then replaces.
                     if (results == 0 || !lua.TryNumber(-1, out double length))
                         throw new LuaErrorException("format 'c0' needs a previous size");
                     size = (int)length;
@@ -251,7 +260,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         if (!isSigned)
             return value;
         int unused = Math.Max(64 - 8 * bytes.Length, 0);
-        return (long)value << unused >> unused;
+        return (long)value << unused >> unused; // sign extension
     }
 
     private static int Size(LuaThread lua)

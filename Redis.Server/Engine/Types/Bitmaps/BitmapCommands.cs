@@ -53,7 +53,8 @@ internal static class BitmapCommands
 
     public static void BitCount(CommandContext context, CommandArgs args)
     {
-        // Redis 7.0 replies for a missing key before it validates the other arguments.
+        // Scripts get Redis 7.0's behaviour while the Raft group has old members. Redis 7.0 replies for a missing key
+        // or a wrong type before it validates the other arguments.
         if (context.Reply.UsesRedis70Format
             && !(context.TryReadString(args[1], out RedisValue first) && !TryReplyIfAbsent(context, first, 0)))
         {
@@ -68,6 +69,7 @@ internal static class BitmapCommands
             return;
         }
 
+        // Parse "start end [BYTE|BIT]". Redis 7.0 does not validate the unit of a backwards range.
         if (args.Count > 2 && !(context.TryInteger(args[2], out start) && context.TryInteger(args[3], out end)
             && (args.Count == 4 || (context.Reply.UsesRedis70Format && IsBackwards(start, end))
                 || TryParseUnit(context, args[4], out isBits))))
@@ -94,6 +96,8 @@ internal static class BitmapCommands
         }
 
         int resultIfAbsent = wanted == 1 ? -1 : 0; // a missing key counts as endless zeros
+
+        // As in BITCOUNT, Redis 7.0 looks up the key before it validates the range.
         if (context.Reply.UsesRedis70Format
             && !(context.TryReadString(args[1], out RedisValue first)
                 && !TryReplyIfAbsent(context, first, resultIfAbsent)))
@@ -188,7 +192,8 @@ internal static class BitmapCommands
     }
 
     /// <summary>
-    /// Creates or extends a string that was found for writing, so that it contains <paramref name="lastBit"/>.
+    /// Creates or extends a string so that it contains <paramref name="lastBit"/>. <paramref name="value"/> and
+    /// <paramref name="entry"/> (the key's position in the key table) come from <c>TryWriteString</c>.
     /// </summary>
     public static RedisValue GrowToBit(CommandContext context, ReadOnlySpan<byte> key, RedisValue value, int entry,
         long lastBit)
@@ -217,6 +222,7 @@ internal static class BitmapCommands
         return value.IsNone;
     }
 
+    /// <summary>Parses BITPOS's "[start [end [BYTE|BIT]]]". Returns false after replying with an error.</summary>
     private static bool TryParseRange(CommandContext context, CommandArgs args, out long start, out long end)
     {
         start = 0;

@@ -73,6 +73,7 @@ internal static class GeoSearchCommands
         }
 
         List<GeoMatch> matches = source == null ? [] : Search(source, query, context.Version);
+        // In the query, a Count, Order or StoreKeyIndex of 0 means that the option was not given.
         int count = (int)Math.Min(matches.Count, query.Count == 0 ? int.MaxValue : query.Count);
         if (query.Order != 0)
             Sort(matches, query.Order, count, context.Version);
@@ -122,9 +123,10 @@ internal static class GeoSearchCommands
     }
 
     /// <summary>
-    /// Sorts by distance. Equal distances keep the order in which they were found. If COUNT cuts the result short,
-    /// Redis uses an unstable partial sort; that sort is reproduced here, once all nodes of the Raft group support it,
-    /// so that the same members are selected.
+    /// Sorts by distance; <paramref name="order"/> is 1 for nearest first and -1 for farthest first. Equal distances
+    /// normally keep the order in which they were found. But if COUNT cuts the result short, Redis uses an unstable
+    /// partial sort. To select the same members as Redis, that sort is reproduced here, once all nodes of the Raft
+    /// group support it.
     /// </summary>
     private static void Sort(List<GeoMatch> matches, int order, int wanted, int groupVersion)
     {
@@ -132,13 +134,13 @@ internal static class GeoSearchCommands
         for (int i = 0; i < unsorted.Length; i++)
             unsorted[i] = unsorted[i] with { DiscoveryOrder = i };
         if (wanted < matches.Count && groupVersion >= GroupVersion.RedisTieOrder)
-            new PartialSort<GeoMatch>(unsorted, Compare, Settle).Run(0, wanted - 1);
+            new PartialSort<GeoMatch>(unsorted, Compare, CompareStable).Run(0, wanted - 1);
         else
-            matches.Sort(Settle);
+            matches.Sort(CompareStable);
 
         int Compare(GeoMatch a, GeoMatch b) => order * a.Distance.CompareTo(b.Distance);
 
-        int Settle(GeoMatch a, GeoMatch b) =>
+        int CompareStable(GeoMatch a, GeoMatch b) =>
             Compare(a, b) is not 0 and int difference ? difference : a.DiscoveryOrder - b.DiscoveryOrder;
     }
 

@@ -19,6 +19,7 @@ internal static class FieldBlock
             return;
         }
 
+        // Encode the request again with the block moved to the end, and parse the result.
         using RespWriter frame = new();
         frame.ArrayHeader(args.Count);
         foreach ((int from, int to) in (ReadOnlySpan<(int, int)>)[(0, start), (end, args.Count), (start, end)])
@@ -32,7 +33,10 @@ internal static class FieldBlock
         handler(context, parser.Args(frame.Written));
     };
 
-    /// <summary>Finds the word FIELDS and the end of its block; false if there is no complete one.</summary>
+    /// <summary>
+    /// Finds the block: <paramref name="start"/> is the index of the word FIELDS, and <paramref name="end"/> the index
+    /// after the last field. Returns false if there is no complete block.
+    /// </summary>
     public static bool TryFind(CommandArgs args, int wordsPerField, out int start, out int end)
     {
         (start, end) = (2, 0);

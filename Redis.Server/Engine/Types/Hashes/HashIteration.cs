@@ -89,25 +89,27 @@ internal static class HashIteration
 
     private static void ReplyDistinct(CommandContext context, HashValue hash, long count, bool hasValues)
     {
-        int size = hash.CountAt(context.ExpiryCutoff);
-        ReplyHeader(context.Reply, Math.Min(count, size), hasValues);
-        if (count >= size)
+        int liveCount = hash.CountAt(context.ExpiryCutoff);
+        ReplyHeader(context.Reply, Math.Min(count, liveCount), hasValues);
+        if (count >= liveCount)
         {
             for (HashCursor cursor = hash.EnumerateFields(context.ExpiryCutoff); cursor.MoveNext();)
                 ReplyField(context.Reply, new HashField(cursor.Field, cursor.Value), hasValues);
             return;
         }
-        // For a hash with expiring fields, nodes of older releases iterate instead of sampling by index, and so pick
-        // different fields. Replicas must agree, so do the same until all nodes of the Raft group are upgraded.
+        // A hash table (unlike a listpack) can be sampled by index. Older releases do so only if no field has an
+        // expiry, and the two methods pick different fields. Replicas must agree, so the old rule applies until all
+        // members of the Raft group are upgraded.
         bool drawsByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
-        if (drawsByIndex && size < hash.Count && size - count >= hash.Count / 8)
+        // Some fields have expired. Draw at random and retry, provided that an eighth of all fields remain eligible.
+        if (drawsByIndex && liveCount < hash.Count && liveCount - count >= hash.Count / 8)
         {
             ReplySkippingExpired(context, hash, (int)count, hasValues);
             return;
         }
-        IReadOnlySet<int> picked = Sample.Distinct(context.Random, (int)count, size);
-        if (drawsByIndex && size == hash.Count)
+        IReadOnlySet<int> picked = Sample.Distinct(context.Random, (int)count, liveCount);
+        if (drawsByIndex && liveCount == hash.Count)
         {
             foreach (int index in picked)
                 ReplyField(context.Reply, hash.FieldAt(index), hasValues);
@@ -122,7 +124,8 @@ internal static class HashIteration
     }
 
     /// <summary>
-    /// Samples until it has enough distinct unexpired fields. About one draw in eight succeeds at worst.
+    /// Samples until it has enough distinct unexpired fields. The caller ensures that at least about one draw in eight
+    /// succeeds.
     /// </summary>
     private static void ReplySkippingExpired(CommandContext context, HashValue hash, int count, bool hasValues)
     {
@@ -183,6 +186,7 @@ internal static class HashIteration
 
     private static void ScanTable(CommandContext context, HashValue hash, ScanOptions options)
     {
+        // While the Raft group has members of release 0.1.0, scripts must get that release's cursors (ScanBuckets).
         List<int> found = CollectionScan.Collect(
             options, context.Reply.UsesRedis70Format ? hash.ScanBuckets : hash.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);

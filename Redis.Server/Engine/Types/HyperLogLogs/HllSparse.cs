@@ -15,7 +15,7 @@ internal static class HllSparse
     private const int MaxValueRun = 4;
     private const int MaxShortZeros = 64;
 
-    // The number of runs to check for merging after a change, starting with the one before it.
+    // The number of runs to check for merging after a change, starting with the run before the changed one.
     private const int MergeWindow = 5;
 
     /// <summary>A decoded run: its byte position and size, and the registers that it covers.</summary>
@@ -49,8 +49,9 @@ internal static class HllSparse
     }
 
     /// <summary>
-    /// Raises a register in the runs <paramref name="bytes"/>[<paramref name="start"/>..<paramref name="end"/>], whose
-    /// array must have space for <see cref="MaxGrowth"/> more bytes.
+    /// Raises register <paramref name="index"/> to <paramref name="value"/> if it is lower. The runs occupy
+    /// <c>bytes[start..end]</c>, and the array must have space for <see cref="MaxGrowth"/> more bytes.
+    /// <paramref name="end"/> is updated, and may grow up to <paramref name="maxLength"/>.
     /// </summary>
     public static HllChange Raise(byte[] bytes, int start, ref int end, int index, byte value, int maxLength)
     {
@@ -77,6 +78,10 @@ internal static class HllSparse
         return HllChange.Raised;
     }
 
+    /// <summary>
+    /// Finds the run that covers a register, and the byte position of the run before it (0 if there is none). Returns
+    /// false if the data is corrupt.
+    /// </summary>
     private static bool TryFind(ReadOnlySpan<byte> runs, int index, out Run found, out int previous)
     {
         previous = 0;
@@ -126,6 +131,7 @@ internal static class HllSparse
         for (int i = 0; i < MergeWindow && position < end; i++)
         {
             byte run = bytes[position];
+            // Skip runs of zeros, which take one or two bytes.
             if (run < 0x80)
             {
                 position += run >= 0x40 ? 2 : 1;
@@ -144,6 +150,7 @@ internal static class HllSparse
         }
     }
 
+    /// <summary>Whether two opcodes 1vvvvvxx have the same value v, and their combined length fits in xx.</summary>
     private static bool CanJoin(byte left, byte right) =>
         (left & ~3) == (right & ~3) && (left & 3) + (right & 3) + 2 <= MaxValueRun;
 

@@ -3,6 +3,10 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// A node of a <see cref="QuickList"/>: a size-limited listpack, or a single large ("plain") element.
 /// </summary>
+/// <remarks>
+/// As in Redis, <c>fill</c> is list-max-listpack-size: a positive value limits the number of elements, and -1 to -5
+/// limit the size to 4, 8, 16, 32 or 64 KB.
+/// </remarks>
 internal sealed class QuickListNode
 {
     /// <summary>The overhead that Redis assumes for an entry.</summary>
@@ -21,8 +25,8 @@ internal sealed class QuickListNode
     }
 
     /// <summary>
-    /// Whether it holds one large element and takes no others. Redis's dumps contain that element without a listpack
-    /// around it.
+    /// Whether the node holds one large element and accepts no others. Redis's RDB format stores such an element
+    /// without a listpack around it.
     /// </summary>
     public bool IsPlain { get; init; }
 
@@ -30,7 +34,10 @@ internal sealed class QuickListNode
     public long Size => IsPlain ? _pack[_pack.First].AsText(stackalloc byte[Numbers.MaxIntegerLength]).Length
         : _pack.Size;
 
-    /// <summary>The node's elements. If a snapshot's copy of the list shares them, they are copied first.</summary>
+    /// <summary>
+    /// The node's elements, for modification. If a snapshot still shares them (<see cref="Share"/>), they are copied
+    /// first.
+    /// </summary>
     public ref ListPack Pack
     {
         get
@@ -47,7 +54,7 @@ internal sealed class QuickListNode
 
     public int Count { get; set; }
 
-    /// <summary>The capacity currently included in the list's memory total.</summary>
+    /// <summary>The listpack's capacity when it was last added to the list's memory usage.</summary>
     public int AccountedCapacity { get; set; }
 
     public QuickListNode? Previous { get; set; }
@@ -68,7 +75,10 @@ internal sealed class QuickListNode
     public static bool AllowsInsert(QuickListNode? node, int fill, int length) =>
         node is { IsPlain: false } && Allows(fill, (long)node._pack.Size + length + EntryOverhead, node.Count + 1);
 
-    /// <summary>Whether two neighbours may become one (_quicklistNodeAllowMerge).</summary>
+    /// <summary>
+    /// Whether two neighbours may become one (_quicklistNodeAllowMerge). Merging saves one listpack header and one end
+    /// byte.
+    /// </summary>
     public static bool AllowsMerge(QuickListNode? first, QuickListNode? second, int fill) =>
         first is { IsPlain: false } && second is { IsPlain: false }
         && Allows(fill, (long)first._pack.Size + second._pack.Size - ListPack.HeaderSize - 1,

@@ -13,13 +13,10 @@ internal readonly record struct ScoreEntry(double Score, byte[] Member)
     }
 }
 
-/// <summary>A boundary between two entries of a sorted set.</summary>
+/// <summary>A position between two entries of a sorted set, used as the target of a search.</summary>
 internal interface IScoreBound
 {
-    /// <summary>
-    /// Whether this boundary lies above the given entry, that is, the entry sorts before it. In set order, the result
-    /// is true up to some entry and false from there on.
-    /// </summary>
+    /// <summary>Whether the given entry sorts before this boundary.</summary>
     bool IsAbove(double score, scoped ReadOnlySpan<byte> member);
 }
 

@@ -5,7 +5,7 @@ namespace Redis.Server.Engine;
 /// <summary>The id of a stream entry: a time in milliseconds and a sequence number.</summary>
 internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : IComparable<StreamId>
 {
-    /// <summary>Bytes of the longest text of an id.</summary>
+    /// <summary>The maximum length of an id as text: two 20-digit numbers and a dash.</summary>
     public const int MaxLength = 41;
 
     /// <summary>0-0, which no entry has.</summary>
@@ -51,7 +51,7 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
     {
         previous = Sequence > 0 ? this with { Sequence = Sequence - 1 }
             : new StreamId(unchecked(Milliseconds - 1), ulong.MaxValue);
-        return previous != Max; // test the result: writing it may have overwritten this id
+        return previous != Max; // test the result, because the out argument may alias this id
     }
 
     /// <summary>Writes the id as text and returns its length.</summary>

@@ -74,6 +74,7 @@ internal static class StreamReadCommands
                     after = last.MoveNext() ? last.Id : after; // the last live entry
                 }
 
+                // "+" asks for the last entry itself, so start after the id just before it.
                 _ = after.TryPrevious(out StreamId previous);
                 after = after == StreamId.Min ? after : previous;
                 return true;
@@ -114,6 +115,7 @@ internal static class StreamReadCommands
         for (int i = 0; i < read.KeyCount; i++)
         {
             ReadOnlySpan<byte> key = args[read.FirstKey + i];
+            // With a single key, stream and group are still set from the validation loop above.
             if (read.KeyCount > 1)
             {
                 context.TryWrite(key, out stream);
@@ -167,7 +169,10 @@ internal static class StreamReadCommands
     private static void EndKeys(RespWriter reply, int offset, int count) =>
         reply.EndDeferred(offset, reply.Version == 3 ? '%' : '*', count);
 
-    /// <summary>Blocks the command with its ids resolved, or replies with null if it must not block.</summary>
+    /// <summary>
+    /// Blocks the client until entries arrive, or replies with null if the command must not block. The command is
+    /// stored for its rerun with each "$" replaced by the id in <paramref name="after"/>.
+    /// </summary>
     private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
         ReadOnlySpan<StreamId> after)
     {

@@ -3,14 +3,23 @@ using System.Text;
 
 namespace Redis.Server.Engine;
 
-/// <summary>Serializes streams as RDB, as commands and into a digest.</summary>
+/// <summary>
+/// Serializes a stream in three forms: as RDB, as the commands that rebuild it, and as input to a digest.
+/// </summary>
+/// <remarks>
+/// A large stream is written in pieces. The methods that return <c>IEnumerable&lt;bool&gt;</c> yield after each piece,
+/// so that the caller can drain the output; the yielded value means nothing.
+/// </remarks>
 internal sealed class StreamSerializer : ValueSerializer<StreamValue>
 {
     public static StreamSerializer Instance { get; } = new();
 
     public override ReadOnlySpan<byte> Name => "stream"u8;
 
-    /// <summary>Selects Redis 7.0's format, unless a DUMP payload needs a newer one to hold all the state.</summary>
+    /// <summary>
+    /// Selects Redis 7.0's format (StreamListPacks2). Only a DUMP payload may need a newer format: 4 for the state of
+    /// idempotent producers, and 5 for pending entries that were released with XNACK.
+    /// </summary>
     protected override RdbType TypeOf(StreamValue value, RdbDialect dialect) =>
         !dialect.IsDump ? RdbType.StreamListPacks2
         : HasReleased(value) ? RdbType.StreamListPacks5
@@ -20,6 +29,10 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     protected override IEnumerable<bool> Write(StreamValue value, RdbDialect dialect, RdbOutput output) =>
         StreamRdb.Write(value, TypeOf(value, dialect), output);
 
+    /// <summary>
+    /// Writes the commands that recreate the stream. Returns null if the stream is empty, or has idempotent producers
+    /// or released entries.
+    /// </summary>
     protected override IEnumerable<bool>? Rebuild(StreamValue value, byte[] key, RespWriter output) =>
         value is { Count: > 0, Producers: null } && !HasReleased(value)
             ? WriteStream(key, (StreamValue)value.Freeze(), output) : null;
@@ -41,6 +54,7 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
         }
     }
 
+    /// <summary>Whether any pending entry has no owner, because its consumer released it with XNACK.</summary>
     private static bool HasReleased(StreamValue stream) => stream.Groups.Any(static group => group.ReleasedCount > 0);
 
     private static IEnumerable<bool> WriteStream(byte[] key, StreamValue stream, RespWriter output)
@@ -107,6 +121,7 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     private static StreamId[] PendingWithoutEntry(StreamValue stream)
     {
         SortedSet<StreamId> gone = [];
+        // If the stream still has every entry that was ever added, there is nothing to find.
         foreach (StreamGroup group in stream.EntriesAdded == stream.Count ? [] : stream.Groups)
         {
             for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
@@ -119,7 +134,11 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
         return [.. gone];
     }
 
-    /// <summary>Writes one piece of the entries and placeholders. Returns false once all are written.</summary>
+    /// <summary>
+    /// Writes the next piece of XADD commands, merging entries and placeholders in id order. <paramref name="from"/> is
+    /// the next entry id, and <paramref name="added"/> counts the placeholders written. Returns false once all are
+    /// written.
+    /// </summary>
     private static bool WriteEntries(
         byte[] key, StreamValue stream, ref StreamId from, StreamId[] placeholders, ref int added, RespWriter output)
     {

@@ -75,6 +75,7 @@ internal static class CounterCommands
         }
 
         long sum = unchecked(value + increment);
+        // The addition overflowed if the sum's sign differs from the signs of both operands.
         if (((value ^ sum) & (increment ^ sum)) < 0)
         {
             context.Reply.Error(Errors.Overflow);
@@ -86,6 +87,9 @@ internal static class CounterCommands
         context.Reply.Integer(sum);
     }
 
+    /// <summary>
+    /// Stores the value. <paramref name="entry"/> is the key's position in the key table, or negative for a new key.
+    /// </summary>
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, int entry, RedisValue value)
     {
         if (entry < 0)

@@ -1,15 +1,15 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>A snapshot from which a replay can begin.</summary>
+/// <summary>A snapshot from which a point-in-time restore can begin to replay the log.</summary>
 /// <param name="Name">Its name in messages.</param>
 /// <param name="Index">The index of its last entry.</param>
 /// <param name="Time">The timestamp of that entry.</param>
 /// <param name="CopyTo">Copies and verifies the RDB file; null for the empty state before the first entry.</param>
 internal sealed record ReplayBase(string Name, long Index, long Time, Action<Stream>? CopyTo);
 
-/// <summary>Consecutive entries of a group that can be read: an archived segment, or a node's log.</summary>
+/// <summary>A range of consecutive log entries of one Raft group: an archived segment, or a node's log.</summary>
 /// <param name="Name">Its name in messages.</param>
-/// <param name="Group">The group's short id.</param>
+/// <param name="Group">The first 8 characters of the Raft group's id.</param>
 /// <param name="First">The index of the first entry.</param>
 /// <param name="Last">The index of the last entry.</param>
 /// <param name="From">The timestamp of the first entry.</param>
@@ -24,13 +24,15 @@ internal sealed record LogRange(
     public bool IsNodeLog { get; init; }
 }
 
-/// <summary>A place that holds snapshots and log entries of some groups.</summary>
+/// <summary>
+/// Supplies the snapshots and log entries for a point-in-time restore: a backup store or a node's data directory.
+/// </summary>
 internal interface IHistorySource : IDisposable
 {
     /// <summary>Lists the entries that are available now.</summary>
-    /// <exception cref="IOException">The place cannot be read.</exception>
+    /// <exception cref="IOException">The source cannot be read.</exception>
     IEnumerable<LogRange> ListRanges();
 
-    /// <summary>A group's snapshots that are not later than the target. Old ones may be omitted.</summary>
+    /// <summary>A Raft group's snapshots at or before the point to restore. Old snapshots may be omitted.</summary>
     IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target);
 }
