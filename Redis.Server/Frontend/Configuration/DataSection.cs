@@ -77,12 +77,12 @@ internal sealed class DataSection(OptionTable table)
 
     private readonly IntegerOption _setMaxListpackEntries = table.Add(new IntegerOption(
         "set-max-listpack-entries", 128, 0, long.MaxValue, "members", None,
-        "Other sets up to this size are kept compact."));
+        "Sets with non-integer members up to this size are kept compact."));
 
     public long SetMaxListpackEntries => _setMaxListpackEntries.Value;
 
     private readonly MemoryOption _setMaxListpackValue = table.Add(new MemoryOption(
-        "set-max-listpack-value", 64, 0, None, "Longest member of such a set."));
+        "set-max-listpack-value", 64, 0, None, "Longest member of a compact set."));
 
     public long SetMaxListpackValue => _setMaxListpackValue.Value;
 
@@ -123,7 +123,7 @@ internal sealed class DataSection(OptionTable table)
 
     private readonly IntegerOption _streamIdmpMaxSize = table.Add(new IntegerOption(
         "stream-idmp-maxsize", StreamProducers.DefaultMaxSize, 1, StreamProducers.MaxSizeLimit, "ids", None,
-        "How many of them it remembers for each producer."));
+        "How many ids of XADD IDMP a new stream remembers for each producer."));
 
     public long StreamIdmpMaxSize => _streamIdmpMaxSize.Value;
 }

@@ -24,12 +24,13 @@ internal sealed class DiagnosticsSection(OptionTable table)
 
     private readonly IntegerOption _slowLogMaxArguments = table.Add(new IntegerOption(
         "slowlog-entry-max-argc", 32, 2, int.MaxValue, "", None,
-        "Maximum number of words in an entry of the slow log."));
+        "Maximum number of arguments in an entry of the slow log."));
 
     public int SlowLogMaxArguments => (int)_slowLogMaxArguments.Value;
 
     private readonly IntegerOption _slowLogMaxArgumentLength = table.Add(new IntegerOption(
-        "slowlog-entry-max-string-len", 128, 1, long.MaxValue, "bytes", None, "Length at which such a word is cut."));
+        "slowlog-entry-max-string-len", 128, 1, long.MaxValue, "bytes", None,
+        "Length at which an argument in the slow log is truncated."));
 
     public int SlowLogMaxArgumentLength => (int)Math.Min(_slowLogMaxArgumentLength.Value, int.MaxValue);
 

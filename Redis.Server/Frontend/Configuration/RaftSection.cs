@@ -72,7 +72,7 @@ internal sealed class RaftSection(OptionTable table)
     public TimeSpan ElectionTimeout => TimeSpan.FromMilliseconds(_electionTimeout.Value);
 
     private readonly IntegerOption _connectionTimeout = table.Add(Milliseconds(
-        "raft.connection-timeout", 3000, "How long a connection to another node may take."));
+        "raft.connection-timeout", 3000, "Timeout for connecting to another node."));
 
     public TimeSpan ConnectionTimeout => TimeSpan.FromMilliseconds(_connectionTimeout.Value);
 
@@ -119,7 +119,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly YesNoOption _followerProxy = table.Add(new YesNoOption(
         "raft.follower-proxy", true, OptionFlags.None,
-        "Every node answers all requests. no, the default with raft.sharding yes: it answers MOVED where another one has to."));
+        "Every node serves all requests. With no, followers answer MOVED. The default is no with raft.sharding yes."));
 
     public bool FollowerProxy => _followerProxy.Value;
 
@@ -140,7 +140,7 @@ internal sealed class RaftSection(OptionTable table)
     private readonly MemoryOption _logMaxFileSize = table.Add(new MemoryOption(
         "raft.log-max-file-size", 128_000_000, 0, OptionFlags.None,
         "Size of the log at which a snapshot is taken and the log is compacted; "
-            + "more by twice the memory that the answers of RAFT.ONCE take."));
+            + "twice the memory of stored RAFT.ONCE replies is added."));
 
     public long LogMaxFileSize => _logMaxFileSize.Value;
 
@@ -180,7 +180,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _appendReqMaxCount = table.Add(new IntegerOption(
         "raft.append-req-max-count", 2, 1, int.MaxValue, "messages", OptionFlags.None,
-        "Maximum number of append messages under way to one node."));
+        "Maximum number of append messages in flight to one node."));
 
     public int AppendReqMaxCount => (int)_appendReqMaxCount.Value;
 
@@ -192,7 +192,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _snapshotReqMaxCount = table.Add(new IntegerOption(
         "raft.snapshot-req-max-count", 32, 1, int.MaxValue, "chunks", OptionFlags.None,
-        "Maximum number of snapshot chunks under way to one node."));
+        "Maximum number of snapshot chunks in flight to one node."));
 
     public int SnapshotReqMaxCount => (int)_snapshotReqMaxCount.Value;
 

@@ -17,12 +17,12 @@ internal sealed class TlsSection(OptionTable table)
     public string CertFile => _certFile.Value;
 
     private readonly TextOption _keyFile = table.Add(new TextOption(
-        "tls-key-file", "", Volatile, "Its private key, PEM.", accepts: "path"));
+        "tls-key-file", "", Volatile, "Private key of tls-cert-file, PEM.", accepts: "path"));
 
     public string KeyFile => _keyFile.Value;
 
     private readonly TextOption _keyFilePass = table.Add(new TextOption(
-        "tls-key-file-pass", "", OptionFlags.Sensitive, "The key's passphrase."));
+        "tls-key-file-pass", "", OptionFlags.Sensitive, "Passphrase of tls-key-file."));
 
     public string KeyFilePass => _keyFilePass.Value;
 
@@ -33,12 +33,12 @@ internal sealed class TlsSection(OptionTable table)
     public string ClientCertFile => _clientCertFile.Value;
 
     private readonly TextOption _clientKeyFile = table.Add(new TextOption(
-        "tls-client-key-file", "", Volatile, "Its private key.", accepts: "path"));
+        "tls-client-key-file", "", Volatile, "Private key of tls-client-cert-file.", accepts: "path"));
 
     public string ClientKeyFile => _clientKeyFile.Value;
 
     private readonly TextOption _clientKeyFilePass = table.Add(new TextOption(
-        "tls-client-key-file-pass", "", OptionFlags.Sensitive, "That key's passphrase."));
+        "tls-client-key-file-pass", "", OptionFlags.Sensitive, "Passphrase of tls-client-key-file."));
 
     public string ClientKeyFilePass => _clientKeyFilePass.Value;
 
@@ -48,7 +48,7 @@ internal sealed class TlsSection(OptionTable table)
     public string CaCertFile => _caCertFile.Value;
 
     private readonly TextOption _caCertDir = table.Add(new TextOption(
-        "tls-ca-cert-dir", "", Volatile, "Directory of such certificates.", accepts: "path"));
+        "tls-ca-cert-dir", "", Volatile, "Directory with certificates of trusted authorities.", accepts: "path"));
 
     public string CaCertDir => _caCertDir.Value;
 

@@ -17,26 +17,26 @@ internal sealed class ReplicationOptions(OptionTable table)
     public string User => _user.Value;
 
     private readonly TextOption _password = table.Add(new TextOption(
-        "masterauth", "", OptionFlags.Sensitive, "Its password; empty: none.")
+        "masterauth", "", OptionFlags.Sensitive, "Password for the Redis that the cluster follows; empty: none.")
     { ValkeyName = "primaryauth" });
 
     public string Password => _password.Value;
 
     private readonly YesNoOption _usesTls = table.Add(new YesNoOption(
-        "tls-replication", false, None, "Use TLS to that Redis."));
+        "tls-replication", false, None, "Use TLS to the Redis that the cluster follows."));
 
     public bool UsesTls => _usesTls.Value;
 
     private readonly IntegerOption _timeout = table.Add(new IntegerOption(
         "repl-timeout", 60, 1, int.MaxValue, "s", None,
-        "Silence after which the connection to it, or to a replica, is given up."));
+        "Silence after which a replication connection is closed."));
 
     /// <summary>How long the external master or a replica may be silent before its connection is closed.</summary>
     public TimeSpan Timeout => TimeSpan.FromSeconds(_timeout.Value);
 
     private readonly MemoryOption _backlogSize = table.Add(new MemoryOption(
         "repl-backlog-size", 1 << 20, 1, None,
-        "What is kept for plain replicas that come back; one that lacks more copies all data again.")
+        "Backlog for plain replicas that reconnect; one that has missed more resynchronizes fully.")
     {
         Floor = 16 << 10,
     });
@@ -46,7 +46,7 @@ internal sealed class ReplicationOptions(OptionTable table)
 
     private readonly YesNoOption _rdbIncludesFieldExpiries = table.Add(new YesNoOption(
         "rdb-field-times", true, OptionFlags.NotInRedis,
-        "Let files of redis-cli --rdb say when hash fields expire. Where some do, only Redis 7.4 and later loads them."));
+        "Include hash field TTLs in files of redis-cli --rdb. A file that has any needs Redis 7.4 or later."));
 
     /// <summary>
     /// Whether RDB files for redis-cli --rdb include the TTLs of hash fields. A file with such TTLs needs Redis 7.4 or
