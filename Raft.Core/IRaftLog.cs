@@ -19,15 +19,17 @@ public interface IRaftLog
     long TermAt(long index);
 
     /// <summary>
-    /// Entries from <paramref name="first"/> on: at least one when the log holds it, at most
-    /// <paramref name="maxCount"/>, and no more than <paramref name="maxBytes"/> payload bytes except that the first
-    /// entry is always given. Fewer may be returned at any time; the slice is valid until the log is next changed.
+    /// Returns consecutive entries starting at <paramref name="first"/>, limited to <paramref name="maxCount"/> entries
+    /// and <paramref name="maxBytes"/> payload bytes. The result may be shorter than the limits allow. If the log holds
+    /// the first entry, that entry is always included, whatever its size. The slice is valid until the log next
+    /// changes.
     /// </summary>
     ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes);
 
     /// <summary>
-    /// Like <see cref="Slice"/>, but empty if the first entry is damaged on disk and the host is going to compact it.
-    /// A leader then keeps running, and sends the follower a snapshot afterwards.
+    /// Like <see cref="Slice"/>, but tolerates disk damage that the host will repair by compacting the log: if the
+    /// first entry is damaged, the result is empty. A leader can then keep running, and send the follower a snapshot
+    /// once the log is compacted.
     /// </summary>
     ReadOnlyMemory<LogEntry> SliceIfIntact(long first, int maxCount, long maxBytes) => Slice(first, maxCount, maxBytes);
 

@@ -15,7 +15,8 @@ public readonly record struct VoteRequest(long Term, int Candidate, EntryId Last
 /// <param name="IsPreVote">Whether the request was a pre-vote.</param>
 /// <param name="Granted">Whether the vote was granted.</param>
 /// <param name="StoreId">
-/// The voter's <see cref="RaftRestart.StoreId"/>. The vote counts only if it matches the configuration.
+/// The random id of the voter's data directory (<see cref="RaftRestart.StoreId"/>), which changes when its disk is
+/// wiped. The vote counts only if this id matches the id in the cluster configuration.
 /// </param>
 public readonly record struct VoteReply(long Term, bool IsPreVote, bool Granted, long StoreId);
 
@@ -25,7 +26,8 @@ public readonly record struct VoteReply(long Term, bool IsPreVote, bool Granted,
 /// <param name="Previous">The entry that precedes <paramref name="Entries"/>.</param>
 /// <param name="Committed">The leader's commit index, capped at the last entry of this request.</param>
 /// <param name="Round">
-/// The leader's current confirmation round, which the reply echoes (ReadIndex; thesis, section 6.4).
+/// The number of the leader's current round of heartbeats. The reply echoes it, and a majority of such replies confirms
+/// the leadership for reads (ReadIndex; thesis, section 6.4).
 /// </param>
 /// <param name="Entries">
 /// Consecutive entries. Valid only during the call that carries the message: a transport that queues it copies them.
@@ -106,12 +108,14 @@ public readonly record struct ReadIndexRequest(long Term, long ReadId);
 /// <summary>Reply to a <see cref="ReadIndexRequest"/>, sent once the leader has confirmed its leadership.</summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="ReadId">The request's number.</param>
-/// <param name="Index">The read index; negative when there is none.</param>
+/// <param name="Index">
+/// The read index. If there is none: -1 to make the follower retry, or -2 to make it fail its reads.
+/// </param>
 public readonly record struct ReadIndexReply(long Term, long ReadId, long Index)
 {
     /// <summary>
     /// The value of Index for a member whose disk was wiped. The leader sends such a member no entries, so the member
-    /// must fail its reads. The value -1 makes a follower retry instead. Older releases retry after any negative value.
+    /// must fail its reads. Older releases do not know this value, and retry as they do for -1.
     /// </summary>
     internal const long Wiped = -2;
 }

@@ -14,14 +14,21 @@ public enum PeerState
 }
 
 /// <summary>The leader's view of another member: its replication progress and liveness.</summary>
-/// <param name="member">The member in the configuration.</param>
+/// <remarks>
+/// A round is a numbered broadcast of heartbeats; replies echo the number. A store id is the random id of a member's
+/// data directory, and changes when its disk is wiped. A peer is quiescent when it has agreed to the longer heartbeat
+/// interval of an idle cluster.
+/// </remarks>
+/// <param name="member">The member in the  configuration.</param>
 /// <param name="next">The initial next index.</param>
 /// <param name="now">The current monotonic time.</param>
 /// <param name="acknowledged">The last entry that the member acknowledged to this server in an earlier term.</param>
 internal sealed class Peer(Member member, long next, TimeSpan now, EntryId acknowledged)
 {
+    // The last index of each unacknowledged request, oldest first.
     private readonly RingBuffer<long> _inFlight = new();
     private bool _repliedThisTick = true; // a new peer counts as in contact for its first election timeout
+    // The round in which the peer was asked to quiesce; 0 if it was not asked.
     private long _quiescenceRound;
 
     public int Id { get; } = member.Id;
@@ -31,7 +38,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>Which quorums of a joint configuration the peer counts in.</summary>
     public MemberVote Vote { get; private set; } = member.Vote;
 
-    /// <summary>Whether the peer is a <see cref="MemberRole.Witness"/>, which is sent no payloads.</summary>
+    /// <summary>Whether the peer is a witness: it votes, but is sent entries without their payloads.</summary>
     public bool IsWitness { get; } = member.Role == MemberRole.Witness;
 
     /// <summary>Whether the peer is a non-voter that is to be promoted once it has caught up.</summary>
@@ -41,7 +48,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public long StoreId { get; private set; } = member.StoreId;
 
     /// <summary>
-    /// Whether a voter replied with a store id other than the configured one, and so has lost what it acknowledged.
+    /// Whether this voter has lost its disk: it replied with a store id other than the one in the configuration.
     /// </summary>
     public bool IsWiped { get; private set; }
 
@@ -56,7 +63,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public EntryId Acknowledged { get; private set; } = acknowledged;
 
-    /// <summary>The latest round in which the peer acknowledged <see cref="Match"/>.</summary>
+    /// <summary>
+    /// The latest round in which the peer acknowledged <see cref="Match"/>. A rejection from a later round cannot be
+    /// stale, and so proves that the peer has lost entries.
+    /// </summary>
     public long MatchRound { get; private set; }
 
     /// <summary>Whether the peer lost entries that it had acknowledged and has not yet received them again.</summary>
@@ -127,8 +137,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>
-    /// Checks the store id of a reply. A voter's must match the configuration. A non-voter's is learned from its
-    /// replies, and its progress is reset when it changes.
+    /// Checks the store id of a reply, and returns false if the reply must be ignored. A voter's id must match the
+    /// configuration. A non-voter's id is learned from its replies; if that id changes, the peer's progress is reset.
     /// </summary>
     public bool AcceptStoreId(long storeId)
     {
@@ -163,8 +173,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>
-    /// Whether asking the peer to quiesce is a new request, which needs its own round number, rather than the
-    /// repetition of an unanswered one.
+    /// Whether the next request to quiesce needs a new round number. False while an earlier request is unanswered,
+    /// because the next request then only repeats it.
     /// </summary>
     public bool IsNewQuiescenceRequest => _quiescenceRound == 0 || IsQuiescent;
 
@@ -179,6 +189,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>Returns the peer to the normal heartbeat interval.</summary>
     public void EndQuiescence() => (_quiescenceRound, IsQuiescent) = (0, false);
 
+    /// <summary>Records the peer's agreement to quiesce, unless the reply is from a round before the request.</summary>
     public void AcceptQuiescence(long round) => IsQuiescent |= _quiescenceRound > 0 && round >= _quiescenceRound;
 
     /// <summary>Whether the peer replied in the current tick or within the given time.</summary>

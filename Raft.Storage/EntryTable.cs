@@ -6,11 +6,19 @@ namespace Raft.Storage;
 /// The in-memory index of the log: each entry's term and file position, and a cache of the newest entries. It is stored
 /// in fixed-size chunks, so that growing copies nothing and a slice is a view into a chunk.
 /// </summary>
+/// <remarks>
+/// Chunk n covers the 1024 log indexes from n * 1024. The cache holds the entries from <c>_firstCached</c> to the end
+/// of the log, and a reference count on the pooled memory of each payload (<see cref="PayloadBlock"/>).
+/// </remarks>
 internal sealed class EntryTable
 {
     private const int ChunkBits = 10;
     private const int ChunkSize = 1 << ChunkBits;
+
+    // The bytes that a cached entry counts for in addition to its payload.
     private const int EntryOverhead = 64;
+
+    // The most chunks, and the most entry arrays, that are kept for reuse.
     private const int MaxSpares = 16;
     private const int MaxRetiredBytes = 4 * 1024 * 1024;
 
@@ -18,12 +26,17 @@ internal sealed class EntryTable
     private readonly List<TermRun> _terms = [];
     private readonly Stack<LogEntry[]> _spareEntries = new();
     private readonly Stack<Chunk> _spareChunks = new();
+
+    // The entry arrays of compacted ("retired") chunks whose payloads have not been released yet.
     private readonly Queue<LogEntry[]> _retired = new();
+
+    // The chunk number of _chunks[0].
     private long _firstChunk;
     private long _firstCached = 1;
     private long _cacheBytes;
     private long _cacheEntries;
 
+    /// <summary>The last compacted entry, which precedes the first entry in the table.</summary>
     public EntryId Base { get; private set; }
 
     public EntryId Last { get; private set; }
@@ -102,8 +115,8 @@ internal sealed class EntryTable
         for (long index = Math.Max(last.Index + 1, _firstCached); index <= Last.Index; index++)
             Drop(index, ChunkOf(index));
 
-        long chunks = last.Index > Base.Index ? (last.Index >> ChunkBits) - _firstChunk + 1 : 0;
-        RemoveChunks((int)chunks, _chunks.Count - (int)chunks);
+        long keptChunks = last.Index > Base.Index ? (last.Index >> ChunkBits) - _firstChunk + 1 : 0;
+        RemoveChunks((int)keptChunks, _chunks.Count - (int)keptChunks);
         while (_terms.Count > 0 && _terms[^1].First > last.Index)
             _terms.RemoveAt(_terms.Count - 1);
 
@@ -118,16 +131,19 @@ internal sealed class EntryTable
     /// </summary>
     public void CompactThrough(EntryId through)
     {
-        long chunks = through.Index < Last.Index ? ((through.Index + 1) >> ChunkBits) - _firstChunk : _chunks.Count;
-        for (int i = 0; i < chunks; i++)
+        // Remove the chunks that are compacted entirely. Then uncache the compacted entries of the first remaining
+        // chunk.
+        long wholeChunks =
+            through.Index < Last.Index ? ((through.Index + 1) >> ChunkBits) - _firstChunk : _chunks.Count;
+        for (int i = 0; i < wholeChunks; i++)
             Retire(_chunks[i]);
 
-        RemoveChunks(0, (int)chunks);
-        long firstLeft = (_firstChunk + chunks) << ChunkBits;
+        RemoveChunks(0, (int)wholeChunks);
+        long firstLeft = (_firstChunk + wholeChunks) << ChunkBits;
         for (long index = Math.Max(Math.Max(_firstCached, Base.Index + 1), firstLeft); index <= through.Index; index++)
             Drop(index, _chunks[0]);
 
-        _firstChunk += chunks;
+        _firstChunk += wholeChunks;
         if (through.Index == Last.Index)
             _terms.Clear();
         else if (RunOf(through.Index + 1) is var run and > 0)
@@ -146,8 +162,8 @@ internal sealed class EntryTable
     }
 
     /// <summary>
-    /// Evicts the oldest entries until the cache fits in <paramref name="maxBytes"/>. Only durable entries up to index
-    /// <paramref name="through"/> are evicted.
+    /// Evicts the oldest entries until the cache fits in <paramref name="maxBytes"/>. An entry is evicted only if its
+    /// index is at most <paramref name="through"/> and it lies before the file position <paramref name="durable"/>.
     /// </summary>
     public void Evict(long maxBytes, long through, LogPosition durable)
     {
@@ -155,6 +171,8 @@ internal sealed class EntryTable
             && PositionAt(_firstCached) < durable)
         {
             Drop(_firstCached, ChunkOf(_firstCached));
+
+            // Slot 0 starts a new chunk, so the previous chunk has no cached entries left.
             if (Slot(++_firstCached) == 0)
                 RecycleEntries(ChunkOf(_firstCached - 1));
         }
@@ -198,6 +216,7 @@ internal sealed class EntryTable
         return chunk;
     }
 
+    /// <summary>Finds the position in <c>_terms</c> of the run that contains a log index.</summary>
     private int RunOf(long index)
     {
         int low = 0;
@@ -211,6 +230,7 @@ internal sealed class EntryTable
         return low;
     }
 
+    /// <summary>Removes one entry from the cache.</summary>
     private void Drop(long index, Chunk chunk)
     {
         ref LogEntry entry = ref chunk.Entries![Slot(index)];
@@ -228,12 +248,13 @@ internal sealed class EntryTable
         Volatile.Write(ref _cacheBytes, _cacheBytes + bytes);
     }
 
+    /// <summary>Takes a compacted chunk out of the cache, and queues its payloads for a later release.</summary>
     private void Retire(Chunk chunk)
     {
         if (chunk.CacheEntries > 0)
         {
             if (chunk.CacheBytes > MaxRetiredBytes)
-                ReleaseEntries(chunk.Entries!); // too much memory to hold until the next write
+                ReleaseEntries(chunk.Entries!); // too much memory to keep waiting in the queue
             else
                 _retired.Enqueue(chunk.Entries!);
 
@@ -285,5 +306,6 @@ internal sealed class EntryTable
         public long CacheBytes { get; set; }
     }
 
+    /// <summary>Consecutive entries with the same term, starting at index First.</summary>
     private readonly record struct TermRun(long First, long Term);
 }

@@ -4,7 +4,8 @@ namespace Raft.Storage;
 
 /// <summary>
 /// A durable <see cref="IRaftLog"/> in segment files. The methods of that interface must be called one at a time, by
-/// the consensus thread. A background thread writes and syncs the appended entries and reports their durability.
+/// the consensus thread. A background thread, the syncer, writes and syncs appended entries and reports when they are
+/// durable.
 /// </summary>
 /// <remarks>
 /// The files are append-only: truncation and compaction are written as records, so durable data is never overwritten
@@ -13,8 +14,8 @@ namespace Raft.Storage;
 public sealed class RaftLog : IRaftLog, IDisposable
 {
     /// <summary>
-    /// Bytes of the newest entries that stay cached even when all members have them, so that a follower that becomes
-    /// leader can send them to slightly lagging members without reading the disk.
+    /// This many bytes of the newest entries stay cached even when all members have them. A follower that becomes
+    /// leader can then send them to slightly lagging members without reading the disk.
     /// </summary>
     internal const long NewestBytes = 64 * 1024;
 
@@ -135,9 +136,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal uint FirstSegmentInUse => _writer.FirstSegmentInUse;
 
     /// <summary>
-    /// The time of the latest snapshot's last entry, set by an owner that repairs damage. <see cref="TimeAt"/> returns
-    /// it for a damaged entry. That is exact for compaction, which asks only for the snapshot's last entry, and close
-    /// enough for status reports. While it is null, every read of a damaged entry throws.
+    /// The timestamp of the latest snapshot's last entry. Setting it declares that the log's owner repairs damage, so
+    /// that a damaged entry need not be fatal; while it is null, every read of a damaged entry throws.
+    /// <see cref="TimeAt"/> returns this value in place of a damaged entry's timestamp. Compaction asks only for the
+    /// snapshot's last entry, so it gets the exact value. Status reports get an approximation.
     /// </summary>
     internal long? SnapshotTime { get; set; }
 
@@ -195,6 +197,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// <inheritdoc/>
     public long SizeOf(long index)
     {
+        // Avoid a disk read: within a segment, the distance to the next entry gives the size.
         if (index > Base.Index && index < Last.Index)
         {
             LogPosition position = _entries.PositionAt(index);
@@ -210,7 +213,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
         }
         catch (LogDamagedException) when (SnapshotTime is not null)
         {
-            return 0; // the entry will never be sent
+            return 0; // a damaged entry will be compacted, and never sent
         }
     }
 
@@ -278,7 +281,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _writer.Reset(snapshot);
     }
 
-    /// <summary>Wakes the syncer if there are records to write. Call it once after each batch of inputs.</summary>
+    /// <summary>
+    /// Wakes the syncer if there are records to write. Call it once after each batch of inputs (messages, proposals and
+    /// ticks) to the Raft server.
+    /// </summary>
     public void StartSync() => _syncer.Signal();
 
     /// <summary>
@@ -287,8 +293,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// </summary>
     /// <param name="index">The last entry applied.</param>
     /// <param name="heldByAll">
-    /// The index up to which no member needs entries (<see cref="RaftServer.HeldByAll"/>). All but the newest of these
-    /// are evicted as soon as they are applied.
+    /// The index up to which no member needs entries (<see cref="RaftServer.HeldByAll"/>). Such entries are evicted as
+    /// soon as they are applied, except for the newest 64 KiB.
     /// </param>
     public void ReleaseApplied(long index, long heldByAll = 0)
     {
@@ -300,8 +306,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>
-    /// Refreshes <see cref="FreeBytes"/>, and deletes spare files if disk space is low. Call it periodically, from any
-    /// thread.
+    /// Refreshes <see cref="FreeBytes"/>. If disk space is low, also deletes the old segment files that are kept for
+    /// reuse. Call it periodically, from any thread.
     /// </summary>
     public void LookForRoom()
     {
@@ -318,7 +324,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>Ensures that all further records are written to segments after the given segment.</summary>
-    /// <returns>The index up to which the log must be compacted before those segments can be freed.</returns>
+    /// <returns>The index up to which the log must be compacted before the given segment can be freed.</returns>
     internal long EndSegment(uint segment)
     {
         _writer.EndSegment(segment);
@@ -340,7 +346,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _syncer.Signal();
     }
 
-    /// <summary>Writes and syncs the pending records, appends an end mark, and closes the files.</summary>
+    /// <summary>Writes and syncs the pending records, marks the log as cleanly closed, and closes the files.</summary>
     public void Dispose()
     {
         _syncer.Dispose();

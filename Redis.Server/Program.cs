@@ -20,6 +20,7 @@ internal static class Program
         LuaLibrary.UseEmbedded();
         try
         {
+            // Use the arguments' original bytes, where the system provides them.
             return await RunAsync(ArgumentBytes.Restore(args)).ConfigureAwait(false);
         }
         catch (ConfigurationException e)
@@ -77,7 +78,8 @@ internal static class Program
         ContainerHostName.Apply(options, Environment.GetEnvironmentVariable(ContainerHostName.Variable));
         if (Daemon.ShouldLaunch(options))
         {
-            stop.Dispose(); // a launcher that is killed must not report a successful start
+            // EarlyStop exits with 0 on SIGTERM, but a killed launcher must not report that the daemon has started.
+            stop.Dispose();
             return Daemon.Launch(args, input.Text, Console.Error);
         }
 
@@ -86,10 +88,11 @@ internal static class Program
         if (exitCode != ExitCode.Success || !process.MustRestart)
             return exitCode;
 
-        // The options are parsed again, because the old node has registered its change handlers on the old options
-        // object.
-        LazyTextReader again = new("standard input", () => new MemoryStream(ByteText.Encode(input.Text)));
-        return await RunNodeAsync(args, again).ConfigureAwait(false);
+        // The node has set its damaged files aside, and must start anew to rejoin the cluster. The options are parsed
+        // again, because the old options object still has the old node's change handlers. Standard input can be read
+        // only once, so its saved text is replayed.
+        LazyTextReader replayedInput = new("standard input", () => new MemoryStream(ByteText.Encode(input.Text)));
+        return await RunNodeAsync(args, replayedInput).ConfigureAwait(false);
     }
 
     private static LazyTextReader StandardInput => new("standard input", Console.OpenStandardInput);

@@ -3,21 +3,30 @@ using System.Runtime.InteropServices;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>A proposal in a frame to the leader.</summary>
-/// <param name="Payload">The payload, with its header.</param>
+/// <param name="Payload">The payload, including the header that holds its proposal id.</param>
 /// <param name="Condition">A precondition that the leader checks before appending, or null.</param>
 internal readonly record struct ForwardedEntry(ReadOnlyMemory<byte> Payload, IProposalCondition? Condition);
 
-/// <summary>The beginning of a frame of proposals.</summary>
+/// <summary>
+/// The header of a frame of proposals. A follower numbers its proposals consecutively in each session.
+/// </summary>
 /// <param name="Term">The term of the leader that it is meant for.</param>
 /// <param name="Session">The sender's session id, which is new each time its process starts.</param>
 /// <param name="OldestUnresolved">The lowest sequence number whose outcome the sender does not know.</param>
-/// <param name="StartsAtOldest">Whether the frame begins with the proposal numbered <paramref name="OldestUnresolved"/>.</param>
+/// <param name="StartsAtOldest">
+/// Whether the frame begins with the proposal numbered <paramref name="OldestUnresolved"/>.
+/// </param>
 internal readonly record struct ForwardingFrameInfo(long Term, long Session, long OldestUnresolved, bool StartsAtOldest);
 
-/// <summary>Encodes and decodes forwarded proposals and their refusals.</summary>
+/// <summary>
+/// Encodes and decodes the proposals that a follower forwards to the leader, and the leader's refusals.
+/// </summary>
 internal static class ForwardingCodec
 {
+    // The frame header, term, session id, oldest unresolved number, StartsAtOldest flag and proposal count.
     private const int HeadSize = PeerCodec.HeaderSize + 8 + 8 + 8 + 1 + 4;
+
+    // A flag that says whether a condition follows, and the payload length. The condition lies between the two.
     private const int EntryHeadSize = 1 + 4;
 
     public static void Write(IFrameQueue queue, in ForwardingFrameInfo head, List<ForwardedEntry> entries)
@@ -63,6 +72,8 @@ internal static class ForwardingCodec
         IProposalCondition? condition = null;
         if (reader.Byte() != 0)
         {
+            // Only the condition's parser knows its length, so parse from a copy of the reader and then skip that
+            // length.
             ByteReader ahead = reader;
             condition = admission.ReadCondition(ahead.Rest(), out int length);
             reader.Take(length);
@@ -72,6 +83,7 @@ internal static class ForwardingCodec
     }
 
     public static void WriteRefusal(IFrameQueue queue, long session, long number, ProposalRefusal reason) =>
+        // The session id, the proposal's sequence number and the reason follow the frame header.
         queue.Append(PeerCodec.HeaderSize + 8 + 8 + 1, (session, number, reason), static (span, in r) =>
             PeerCodec.Begin(span, PeerFrame.ProposalRefused).Put(r.session).Put(r.number).Put((byte)r.reason).End());
 
@@ -79,8 +91,8 @@ internal static class ForwardingCodec
         (reader.Long(), reader.Long(), (ProposalRefusal)reader.Byte());
 
     private static ByteWriter Begin(Span<byte> span, in ForwardingFrameInfo head, int entries, int frameLength) =>
-        PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session).Put(head.OldestUnresolved)
-            .Put((byte)(head.StartsAtOldest ? 1 : 0)).Put(entries);
+        PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session)
+            .Put(head.OldestUnresolved).Put((byte)(head.StartsAtOldest ? 1 : 0)).Put(entries);
 
     /// <summary>Writes the fields of a proposal that precede its payload.</summary>
     private static ByteWriter Begin(ByteWriter writer, in ForwardedEntry entry)

@@ -9,8 +9,8 @@ namespace Raft.Storage.LowLevel;
 /// by a millisecond, and the next round uses a different majority.
 /// </summary>
 /// <remarks>
-/// Used under the consensus lock. This cannot affect safety: to Raft, a heartbeat that is held here is late, and one
-/// that a later heartbeat replaces is lost.
+/// Used under the consensus lock. Holding heartbeats back cannot affect safety. To Raft it looks like a delayed
+/// message, or like a lost message if a newer heartbeat replaces the held one.
 /// </remarks>
 /// <param name="time">Monotonic clock.</param>
 /// <param name="onDue">Called outside the lock when the held heartbeats are due (<see cref="TryRelease"/>).</param>
@@ -20,9 +20,14 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 
     private readonly List<Voter> _voters = [];
     private readonly OneShotTimer _timer = new(time, onDue);
+
+    // The round number in the most recent reply from any voter.
     private long _answered;
 
-    /// <summary>Holds a message back if it is a heartbeat that is not needed now. False if it must be sent.</summary>
+    /// <summary>
+    /// Returns true if the message is a heartbeat that is not needed now, and keeps it for later. Returns false if the
+    /// caller must send the message.
+    /// </summary>
     public bool TryHold(int to, in AppendRequest message)
     {
         Voter voter = Find(to);
@@ -33,8 +38,12 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
             return false;
         }
 
-        // Hold only if the clock has advanced: under a test's frozen clock, the timer would never fire.
         long now = time.GetTimestamp();
+
+
+        // Hold the heartbeat if the voter was not needed for the last round, and was sent the same heartbeat (apart
+        // from the round number) less than HoldTime ago. The clock must have advanced since then: under a test's frozen
+        // clock, the timer would never fire.
         if (voter.IsSpare && now > voter.SentAt && time.GetElapsedTime(voter.SentAt, now) < HoldTime
             && message == voter.Sent with { Round = message.Round })
         {

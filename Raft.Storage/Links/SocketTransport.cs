@@ -4,7 +4,10 @@ using System.Net.Sockets;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>A TCP or Unix socket on System.IO.Pipelines. This is the portable path, and the base of TLS.</summary>
+/// <summary>
+/// A connection over a TCP or Unix socket, using System.IO.Pipelines. It works on every operating system, and is the
+/// base class of the TLS transport.
+/// </summary>
 internal class SocketTransport : Transport
 {
     private readonly Socket _socket;

@@ -20,7 +20,10 @@ public enum WorkResult
 [Experimental(LowLevelApi.Id)]
 public delegate void WorkVisitor<TWork>(in TWork work);
 
-/// <summary>An <see cref="ApplyLoop"/> with its queue. Queueing and running an item allocate nothing.</summary>
+/// <summary>
+/// Runs the state machine's work items one at a time, in order. Short work runs inline, that is, on the network or disk
+/// thread that signals the loop; other work runs on a dedicated thread. Queueing and running an item allocate nothing.
+/// </summary>
 /// <remarks>
 /// Any thread appends to one array, while the loop works through another. The two are swapped when the loop needs more
 /// work, so it takes the lock once for each batch.
@@ -41,6 +44,9 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     private TWork[] _batch = new TWork[InitialCapacity];
     private int _queueLength;
     private int _batchLength;
+
+    // Positions in _batch: the next item to finish, the end of the items that have begun (including the running item),
+    // and the end of the prefetched items.
     private int _next;
     private int _begun;
     private int _prefetched;
@@ -72,7 +78,7 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     }
 
     /// <summary>
-    /// Visits the items queued after the current batch, so that a long-running item can inspect what waits for it.
+    /// Visits the items queued after the current batch, so that a long-running item can see the work waiting behind it.
     /// </summary>
     /// <param name="visited">
     /// How many items the running item has already visited; they are skipped. The call updates this count.
@@ -114,6 +120,9 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
         }
     }
 
+    /// <summary>
+    /// Runs queued items. Returns true if none is left, and false if the dedicated thread must continue.
+    /// </summary>
     private protected sealed override bool RunBatch(bool isInline)
     {
         _begun = _next;

@@ -6,19 +6,19 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class ReplicaCounters
 {
-    /// <summary>Proposals that were submitted in batches at this member.</summary>
+    /// <summary>Proposals that were submitted at this member through the replica's batch API.</summary>
     public long Proposals { get; internal set; }
 
-    /// <summary>Read indexes that were requested in batches at this member.</summary>
+    /// <summary>Linearizable reads that were requested at this member through the replica's batch API.</summary>
     public long Reads { get; internal set; }
 
-    /// <summary>Rounds that confirmed reads.</summary>
+    /// <summary>Heartbeat rounds that confirmed the leadership for reads (ReadIndex).</summary>
     public long ReadRounds { get; internal set; }
 
     /// <summary>Append messages with entries that were sent.</summary>
     public long Appends { get; internal set; }
 
-    /// <summary>Entries in those messages.</summary>
+    /// <summary>Entries in the append messages that were sent.</summary>
     public long AppendedEntries { get; internal set; }
 
     /// <summary>Append messages that were received, heartbeats included.</summary>

@@ -3,7 +3,7 @@ using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>How far a node is on its way into a cluster.</summary>
+/// <summary>The stage that a node has reached in becoming a member of a cluster.</summary>
 [Experimental(LowLevelApi.Id)]
 public enum MembershipPhase
 {

@@ -6,8 +6,8 @@ namespace Raft.Storage;
 /// <summary>
 /// Carries a node's connections over something other than its own TCP port, such as WebSockets on the port of a web
 /// server. Set it as <see cref="RaftNodeOptions.Transport"/>, implement <see cref="ConnectAsync"/>, and pass incoming
-/// connections to <see cref="AcceptAsync"/>. An instance serves one node at a time; nodes that share a listener have
-/// one each.
+/// connections to <see cref="AcceptAsync"/>. An instance serves one node at a time. If several nodes share a listener,
+/// give each node its own instance.
 /// </summary>
 /// <remarks>
 /// A connection must deliver bytes in order, and fail when its peer has become unreachable. The transport is
@@ -49,6 +49,7 @@ public abstract class RaftTransport
         }
     }
 
+    /// <summary>Adapts this transport to the interface through which a node listens and connects.</summary>
     internal INodeTransport ForNode() => new Binding(this);
 
     private sealed class Binding(RaftTransport owner) : INodeTransport, IDisposable

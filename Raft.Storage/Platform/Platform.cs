@@ -10,8 +10,9 @@ namespace Raft.Storage.LowLevel;
 /// its summary refers to. On threads that a deterministic simulator runs, the simulator handles the calls instead.
 /// </summary>
 /// <remarks>
-/// A continuation that reaches the thread pool has escaped from the simulator. So code that is simulated uses
-/// <see cref="Completion"/>, <see cref="Delay"/> and <see cref="Yield"/>, and never the pool or a timer directly.
+/// The simulator cannot control a continuation that runs on the real thread pool. Code that is simulated must therefore
+/// never use the pool or a timer directly. It uses <see cref="Delay"/>, <see cref="Yield"/> and, in place of a
+/// TaskCompletionSource, <see cref="Completion"/>.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
 public static class Platform
@@ -85,8 +86,8 @@ public static class Platform
     }
 
     /// <summary>
-    /// Returns a task for one more awaiter of a shared task. The runtime continues all awaiters but the first on the
-    /// thread pool, where they would escape from a simulator.
+    /// Wraps a task that has several awaiters; each awaiter calls this. The runtime would continue all awaiters but the
+    /// first on the thread pool, outside a simulator's control. In production, returns the task itself.
     /// </summary>
     public static Task<T> Share<T>(Task<T> task) => Simulation?.Intercept(task) ?? task;
 

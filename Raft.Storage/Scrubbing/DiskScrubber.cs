@@ -4,13 +4,14 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Re-reads a replica's metadata, log and snapshot in the background, and replaces what is damaged. A running node
-/// hardly reads its files. Damage would otherwise show only at the next start, when the state in memory is gone, and
-/// after a power failure possibly on a majority at once.
+/// Re-reads a replica's metadata, log and snapshot in the background, and replaces damaged files. A running node hardly
+/// reads its files, so without scrubbing, damage would show only at the next start. By then the state in memory, from
+/// which the files could be rewritten, is gone. After a power failure, that could hit a majority of nodes at once.
 /// </summary>
 /// <remarks>
-/// A pass consists of slices, which run on the thread pool, one at a time and without the consensus lock. Each slice is
-/// followed by a pause in proportion to its bytes, so the cost per second does not depend on the size of the files.
+/// A pass reads all files once, in slices of about 1 MiB. Slices run on the thread pool, one at a time and without the
+/// consensus lock. Each slice is followed by a pause in proportion to its bytes, so the cost per second does not depend
+/// on the size of the files.
 /// Damage that an ordinary read finds is repaired in the same way, even while scrubbing is off.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
@@ -19,8 +20,8 @@ public sealed class DiskScrubber
     /// <summary>The bytes of one slice, and also the most that a pass reads per second.</summary>
     internal const long SliceBytes = 1024 * 1024;
 
-    // The pause after a pass is at least this multiple of the pass's duration, so large files are read a fifth of the
-    // time.
+    // The pause after a pass is at least this multiple of the pass's duration. Scrubbing is therefore active for at
+    // most a fifth of the time.
     private const int RestFactor = 4;
 
     private readonly RaftReplica _replica;
@@ -124,6 +125,7 @@ public sealed class DiskScrubber
         }
     }
 
+    /// <summary>Delays the next slice by the time that reading this many bytes takes at the rate limit.</summary>
     private void PauseFor(long bytes) => _nextSliceAt = _replica.Time.Milliseconds() + (1000 * bytes / SliceBytes);
 
     private void EndPass()

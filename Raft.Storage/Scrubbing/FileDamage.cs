@@ -5,10 +5,12 @@ internal sealed class FileDamage(string path, string description)
 {
     public string Path => path;
 
-    /// <summary>What is wrong, as a clause.</summary>
+    /// <summary>What is wrong, worded for use inside a message, such as "the file is missing".</summary>
     public string Description => description;
 
-    /// <summary>Opens a file by its name, as the next start would, and checks it.</summary>
+    /// <summary>
+    /// Checks a file. It is opened anew by its path, so that the check sees what a restart would see.
+    /// </summary>
     /// <param name="disk">The file system.</param>
     /// <param name="path">The file.</param>
     /// <param name="check">Returns what is wrong, or null.</param>

@@ -3,7 +3,10 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>Connects the library's <see cref="ClusterMembership"/> to the server's options and life cycle.</summary>
+/// <summary>
+/// Connects Raft.Storage's <see cref="ClusterMembership"/>, which bootstraps and joins clusters, to the server's
+/// options and life cycle.
+/// </summary>
 internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMembershipHost
 {
     /// <summary>The names of the server's options and commands, which the library quotes in its messages.</summary>
@@ -20,6 +23,8 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
             NodeState.Loading => MembershipPhase.Loading,
             _ => MembershipPhase.Member,
         };
+
+        // The library sets the phase only before this node is a member.
         set => host.Admission.State = value == MembershipPhase.Joining ? NodeState.Joining : NodeState.Uninitialized;
     }
 

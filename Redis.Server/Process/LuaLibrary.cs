@@ -7,8 +7,8 @@ namespace Redis.Server;
 
 /// <summary>
 /// Loads the native Lua library from an embedded resource when the server is published as a single file. The library is
-/// loaded when the first script runs. The runtime's own extraction of native libraries slows startup and needs a
-/// writable home directory, which service accounts lack.
+/// loaded when the first script runs. The .NET runtime could extract the library itself, but that slows startup and
+/// needs a writable home directory, which service accounts lack.
 /// </summary>
 internal static partial class LuaLibrary
 {
@@ -70,8 +70,8 @@ internal static partial class LuaLibrary
     }
 
     /// <summary>
-    /// Windows locks a loaded library, so each process leaves its copy behind. Recent copies are kept: another process
-    /// may be about to load one.
+    /// Deletes the library files of earlier processes. Windows locks a loaded library, so a process cannot delete its
+    /// own copy. Recent copies are kept, because another process may be about to load one.
     /// </summary>
     private static void RemoveUnusedCopies()
     {

@@ -4,10 +4,10 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Decides whether a transaction with WATCH must abort, while a group has members of release 0.2.0, which do not
-/// support <see cref="ReplicatedWatches"/>. The leader decides before it appends the entry. The leader cannot know what
-/// unapplied entries will do, so any such entry that might change a watched key aborts the transaction. Called under
-/// the consensus lock.
+/// Decides whether a transaction with WATCH must abort, in a Raft group that still has members of release 0.2.0. Those
+/// members cannot decide this when they apply the entry (<see cref="ReplicatedWatches"/>), so the leader decides before
+/// it appends the entry. The leader cannot know what earlier, unapplied entries will do. It therefore aborts the
+/// transaction if any of them might change a watched key. Called under the consensus lock.
 /// </summary>
 internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable table)
 {
@@ -31,7 +31,8 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
                 condition.HasBlockedMoves || applyLoop.BlockedMoveCount > 0, log);
 
     /// <summary>
-    /// The condition that a follower sends with the transaction; null if a watched key has changed already.
+    /// What a follower forwards with the transaction for the leader to check: the watched keys, and the index up to
+    /// which they are unchanged. Null if a watched key has changed already.
     /// </summary>
     public WatchCondition? ConditionOf(WatchSet watches)
     {
@@ -39,7 +40,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
         return watches.AbortsExec ? null : condition;
     }
 
-    /// <summary>Whether no entry after an index can change a watched key.</summary>
+    /// <summary>Returns true if the entries after an index certainly leave the watched keys unchanged.</summary>
     /// <param name="watches">The watched keys.</param>
     /// <param name="applied">The index up to which the watched keys are known to be unchanged.</param>
     /// <param name="hasBlockedMoves">
@@ -80,7 +81,7 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
         switch (payload[0])
         {
             case EntryPayload.Tick or EntryPayload.Unblock or EntryPayload.ScriptAnswer or EntryPayload.SessionEnded:
-                return false; // expiry is judged by the time of the transaction's own entry
+                return false; // these can at most expire keys, which AreUnchanged checks through EarliestExpiry
             case EntryPayload.Command:
                 return MayCommandChange(watches, payload, ref database, out _);
             case EntryPayload.Transaction:
@@ -104,6 +105,8 @@ internal sealed class LegacyWatchCheck(ServerApplyLoop applyLoop, CommandTable t
         _parser.Parse(frames, out length);
         CommandArgs args = _parser.Args(frames[..length]);
         Command? command = table.Lookup(args);
+
+        // Look at the command inside "RAFT.ONCE token command ...".
         if (OnceCommand.WrapsCommand(command, args))
         {
             args = OnceCommand.Unwrap(command, args);

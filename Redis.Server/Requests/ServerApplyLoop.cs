@@ -14,8 +14,10 @@ internal interface IApplyLoopHost : IRequestHost
 }
 
 /// <summary>
-/// The server's apply loop: gives committed entries to the engine, and the outcomes of proposals and reads to
-/// <see cref="Responder"/>, one at a time and in order. Nothing else touches the keyspace or writes replies.
+/// The server's apply loop. It executes committed entries, and passes the outcomes of proposals and reads to
+/// <see cref="Responder"/>, which writes the replies. Work items run one at a time and in order, either inline on a
+/// network thread or on a dedicated thread; whichever runs the loop is called the apply thread. Nothing else touches
+/// the keyspace or writes replies.
 /// </summary>
 internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 {
@@ -42,18 +44,23 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
     public BlockedRequests Blocked { get; }
 
+    /// <summary>
+    /// The leader's decisions for a running script, such as whether it may continue, which all nodes must follow. Its
+    /// IsStale means that a script was abandoned halfway, so that the state is unusable until a snapshot replaces it.
+    /// </summary>
     public ScriptAnswers ScriptAnswers { get; }
 
     /// <summary>raft.log-delay-apply: a sleep before each entry. Thread-safe.</summary>
     public TimeSpan ApplyDelay { get; set; }
 
+    /// <summary>The number of this node's clients that are in a blocking command.</summary>
     public int BlockedClients => Blocked.Count;
 
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
 
     /// <summary>
-    /// The cluster time at which a key expires or a blocked command times out next; long.MaxValue if none does.
-    /// Thread-safe.
+    /// The cluster time (the clock of log entry timestamps) at which the next key expires or blocked command times out;
+    /// long.MaxValue if there is none. Thread-safe.
     /// </summary>
     public long NextDueTime => Volatile.Read(ref _nextDue);
 
@@ -82,7 +89,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         Post(() => _responder.Complete(stream, write));
 
     /// <summary>
-    /// Runs an action once the replies of the current work item, including replies that it posts, have been sent.
+    /// Runs an action once the replies of the current work item have been sent. The action is posted twice, so that it
+    /// also runs after any replies that the current item posts later.
     /// </summary>
     public void AfterReplies(Action action) => Post(() => Post(() =>
     {
@@ -90,7 +98,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         action();
     }));
 
-    /// <summary>Returns a little of the memory of removed keys to the system.</summary>
+    /// <summary>If deletions have fragmented the keyspace's memory, queues one small step of defragmentation.</summary>
     public void GiveBackMemory()
     {
         if (_context.Databases.IsFragmented)
@@ -126,7 +134,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
     protected override void OnBatchStarting(bool isInline)
     {
+        // Pausing the meter keeps the time spent between commands out of the command statistics.
         _meter.Pause();
+
+        // First continue with a client whose next request was too slow to run inline.
         if (_responder.Unfinished is { } unfinished)
         {
             _responder.Unfinished = null;
@@ -215,6 +226,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
             _meter.Pause();
         }
 
+        // The stream is set if a client of this node sent the write. AdvanceTo answers that client's earlier requests.
         LogEntry entry = work.Entry;
         RequestStream? stream = work.Stream;
         ClientRequest? request = stream is null ? null : _responder.AdvanceTo(stream, work.Number, entry.Time);
@@ -228,19 +240,22 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         else if (!_runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments)
             && isInline)
         {
-            return false;
+            return false; // Prepare has found the command too slow to run inline
         }
         else
         {
             _runner.Apply(entry, stream);
             if (!ScriptAnswers.OnApplied(entry))
             {
-                Skip(work);
+                Skip(work); // the entry was a script that was abandoned halfway
                 return true;
             }
         }
 
         SetApplied(entry.Id, entry.Time);
+
+        // Reply to the client. If the command has blocked and no client here waits for it, report it: its client may be
+        // gone.
         if (request is not null)
             Answer(stream!, request, entry);
         else if (_context.Waiting.IsWaiting)
@@ -270,9 +285,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     {
         if (_runner.IsUndecided)
         {
-            // The replicas could not decide whether the watched keys had changed. This node has tracked the keys up to
-            // this entry, and all nodes track them from this entry on. So unless this node has seen a change, a second
-            // attempt can be decided.
+            // This EXEC did not run, because the replicas could not tell whether its watched keys had changed. Only the
+            // client's node, this one, has tracked the keys up to this entry, but all nodes track them from now on. If
+            // this node has seen no change, it proposes the EXEC again, and every replica can decide that attempt.
+            // Otherwise the EXEC is aborted.
             write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {
@@ -291,9 +307,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         else if (_context.Slots is not null && (_responder.TryRedirect(stream, entry.Payload)
             || _host.Router?.TryHoldReply(stream, _context.Reply) == true))
         {
+            // With sharding: the request belongs to another group, or the reply waits until all groups have the change.
             return;
         }
 
+        // A write that gives the default user a password is answered after a short delay, so that all nodes require the
+        // password from connections that are opened after the reply.
         if (!_responder.TryDelayNewPassword(stream, write, entry.Time))
             _responder.EndReply(stream, write);
     }

@@ -4,8 +4,9 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server;
 
 /// <summary>
-/// The leader's check of disk space and memory, right before a write enters the log. It is the same for the leader's
-/// own clients and for forwarded, queued and re-proposed writes; Raft checks the size. Called under the consensus lock.
+/// The leader's check of disk space and memory, right before a write enters the log. It applies to all writes, whether
+/// they come from the leader's own clients or were forwarded, queued or proposed again. The limit on entry size is
+/// checked by Raft, not here. Called under the consensus lock.
 /// </summary>
 internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
 {
@@ -33,13 +34,16 @@ internal sealed class WriteAdmission(CommandTable table, IConsensusHost host)
         : host.IsOutOfMemory && NeedsMemory(payload) ? ProposalRefusal.OutOfMemory
         : ProposalRefusal.None;
 
+    /// <summary>
+    /// When the disk is nearly full, the remaining space is reserved for writes that add no data, such as DEL.
+    /// </summary>
     private bool FitsOnDisk(ReadOnlySpan<byte> payload) =>
         host.Disk.HasSpaceForData(payload.Length)
         || (host.Disk.HasSpaceForChanges(payload.Length) && !MayAddData(payload));
 
     /// <summary>
-    /// Whether the write must be refused above maxmemory. Scripts and RAFT.ONCE requests are exempt: their entries
-    /// carry an out-of-memory flag, which is checked when they are applied.
+    /// Whether the write must be refused above maxmemory. Scripts and requests with an idempotency token (RAFT.ONCE)
+    /// are exempt: their entries carry an out-of-memory flag, which is checked when they are applied.
     /// </summary>
     private bool NeedsMemory(ReadOnlySpan<byte> payload) =>
         _commands.Any(payload, static command => command.Has(CommandFlags.DenyOom) && command is not ScriptCommand)

@@ -18,9 +18,11 @@ internal sealed class NodeRefusalException(string address, string answer) : IOEx
 /// <param name="Tls">Creates the TLS options for a host; null for plain TCP.</param>
 internal sealed record NodeAccess(string User, string Password, Func<string, SslClientAuthenticationOptions>? Tls)
 {
-    // Like redis-cli, a tool ignores this error, because REDISCLI_AUTH may be meant for other nodes.
+    // The reply to AUTH from a node that has no password. Like redis-cli, a tool ignores this error, because the
+    // password in REDISCLI_AUTH may be meant for other nodes.
     private const string NoPasswordSet = "ERR AUTH <password> called without any password";
 
+    /// <summary>No authentication and no TLS.</summary>
     public static NodeAccess Plain { get; } = new("", "", null);
 
     /// <summary>These settings as command-line arguments, to pass to another subcommand.</summary>

@@ -3,14 +3,14 @@ using System.Globalization;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Bootstrapping from one DNS name that resolves to all nodes. The node with the lowest instance bootstraps once the
-/// name resolves to enough nodes, all of them are waiting, and each reports the same set of nodes.
+/// Decides which node bootstraps a cluster when one DNS name resolves to all nodes. The node with the lowest instance
+/// id bootstraps once the name resolves to enough nodes, all of them are waiting, and each reports the same set of
+/// nodes.
 /// </summary>
 /// <remarks>
 /// While a container engine is still registering nodes, the name may resolve differently on each. Each node therefore
-/// reports its view: the set of nodes that it has found. Two clusters could form only from two sets whose nodes all
-/// report their own set. A node that is in both sets reports only one view at a time, so it prevents the other set from
-/// bootstrapping.
+/// reports its view: the set of nodes that it has found. A set bootstraps only if every node in it reports exactly
+/// that set. A node reports one view at a time, so two overlapping sets cannot both form a cluster.
 /// </remarks>
 /// <param name="address">The name, with its port.</param>
 /// <param name="expectedNodes">The least number of nodes.</param>
@@ -22,11 +22,13 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
     private readonly string _setting = string.Create(CultureInfo.InvariantCulture, $"{address}/{expectedNodes}");
     private volatile string _view = "";
 
+    /// <summary>The text that nodes compare: the configured name and count, followed by this node's view.</summary>
     public string Seeds => $"{_setting} {_view}";
 
     public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation) =>
         HostNames.ResolveAsync(address, cancellation);
 
+    /// <summary>Updates this node's view. Returns why this node must not bootstrap yet, or null if it should.</summary>
     public string? GetWaitReason(IReadOnlyList<SeedReply> replies)
     {
         replies = WithoutUnusedFamily(replies);
@@ -45,9 +47,9 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
     }
 
     /// <summary>
-    /// A name may have both A and AAAA records for nodes that are reachable on only one of them. If all addresses of
-    /// one IP family reply, and they lead to enough nodes, the addresses of the other family that do not reply are
-    /// ignored.
+    /// Drops unreachable addresses of an unused IP family. A name may have both A and AAAA records although the nodes
+    /// are reachable over only IPv4 or only IPv6. If all addresses of one family reply, and they lead to enough nodes,
+    /// the addresses that do not reply are dropped. An IPv6 address starts with '['.
     /// </summary>
     private IReadOnlyList<SeedReply> WithoutUnusedFamily(IReadOnlyList<SeedReply> replies) =>
         replies.GroupBy(reply => reply.Address.StartsWith('['))
@@ -56,6 +58,10 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
             ? [.. replies.Where(reply => reply.State is not null)]
             : replies;
 
+    /// <summary>
+    /// Why one node prevents the bootstrap, for example because it is configured with another name or count; null if it
+    /// does not.
+    /// </summary>
     private string? GetWaitReason(SeedReply reply) =>
         reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
             && !seeds.StartsWith($"{_setting} ", StringComparison.OrdinalIgnoreCase)

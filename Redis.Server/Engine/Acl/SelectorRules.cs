@@ -2,11 +2,12 @@ using System.Buffers;
 
 namespace Redis.Server.Engine;
 
-/// <summary>Applies the key, channel and command rules of one selector.</summary>
+/// <summary>Applies ACL SETUSER's key, channel and command rules to one ACL selector.</summary>
 /// <param name="table">The command table.</param>
 /// <param name="groupVersion">
-/// The feature level that all members of the Raft group support. Older members reject Valkey's rules and rules about
-/// unimplemented commands.
+/// The feature level that all members of the Raft group support. Valkey's database rules, and rules that name commands
+/// this server lacks, are recognized only from <see cref="GroupVersion.Redis88Details"/> on, because older members
+/// reject them.
 /// </param>
 internal sealed class SelectorRules(CommandTable table, int groupVersion)
 {
@@ -40,9 +41,9 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
                 selector.Commands.DenyAll();
                 return AclRuleError.None;
             case "alldbs" when groupVersion >= GroupVersion.Redis88Details:
-                return AclRuleError.None; // Valkey writes it for every user; it is always true here
+                return AclRuleError.None; // Valkey writes it for every user; here all users have all databases
             case "resetdbs" or ['d', 'b', '=', ..] when groupVersion >= GroupVersion.Redis88Details:
-                return AclRuleError.Databases;
+                return AclRuleError.Databases; // restricting a user to some databases is not supported
         }
 
         return rule switch
@@ -75,22 +76,23 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
         return error;
     }
 
+    /// <summary>Applies a rule such as %R~pattern or %RW~pattern.</summary>
     private static AclRuleError AddKeysWithPermissions(AclSelector selector, string rule)
     {
         KeyPermissions permissions = KeyPermissions.None;
         int i = 1;
         for (; i < rule.Length && rule[i] != '~'; i++)
         {
-            KeyPermissions one = char.ToUpperInvariant(rule[i]) switch
+            KeyPermissions permission = char.ToUpperInvariant(rule[i]) switch
             {
                 'R' => KeyPermissions.Read,
                 'W' => KeyPermissions.Write,
                 _ => KeyPermissions.None,
             };
-            if (one == KeyPermissions.None || (permissions & one) != 0)
+            if (permission == KeyPermissions.None || (permissions & permission) != 0)
                 return selector.AllKeys ? AclRuleError.KeysAfterAll : AclRuleError.Syntax;
 
-            permissions |= one;
+            permissions |= permission;
         }
 
         // As in Redis, permissions without a tilde give the empty pattern.
@@ -108,12 +110,12 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
             return AclRuleError.Syntax;
 
         byte[] glob = AclText.Bytes(pattern);
-        int known = selector.Keys.FindIndex(one => one.Glob.AsSpan().SequenceEqual(glob));
-        if (known >= 0)
+        int existing = selector.Keys.FindIndex(one => one.Glob.AsSpan().SequenceEqual(glob));
+        if (existing >= 0)
         {
-            selector.Keys[known] = selector.Keys[known]
+            selector.Keys[existing] = selector.Keys[existing]
                 with
-            { Permissions = selector.Keys[known].Permissions | permissions };
+            { Permissions = selector.Keys[existing].Permissions | permissions };
         }
         else
         {

@@ -20,14 +20,20 @@ internal enum UnblockReason : byte
 
 /// <summary>Implements blocking commands (BLPOP, XREAD BLOCK, …) in the replicated state machine.</summary>
 /// <remarks>
-/// <para> Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or
+/// <para>
+/// Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or
 /// they would diverge. Blocked clients (waiters) are therefore replicated state. A waiter is identified by the log
 /// entry of its command, and its deadline is compared with entry timestamps (cluster time), never with a local clock.
-/// </para> <para> A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/>
-/// times out expired waiters. After it, <see cref="EndEntry"/> runs the waiters of keys that became ready, in arrival
-/// order. </para> <para> Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended
-/// until their node confirms that their clients are still connected (<see cref="BeginTerm"/>), so that an element is
-/// not popped for a client that left while there was no leader. </para>
+/// </para>
+/// <para>
+/// A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/> times out
+/// expired waiters. After the entry, <see cref="EndEntry"/> runs the waiters of keys that became ready, in arrival
+/// order.
+/// </para>
+/// <para>
+/// Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended until their node
+/// confirms that their clients are still connected (<see cref="BeginTerm"/>).
+/// </para>
 /// </remarks>
 internal sealed class BlockingCommands
 {
@@ -49,7 +55,8 @@ internal sealed class BlockingCommands
     public IWaiterReplies? Replies { get; set; }
 
     /// <summary>
-    /// The session id of the node that proposed the current entry, which identifies one run of that node; 0 if unknown.
+    /// The session id of the node that proposed the current entry; 0 if unknown. A node gets a new session id each time
+    /// it starts. A waiter stores this id as its IncarnationId.
     /// </summary>
     public long SessionId { get; set; }
 
@@ -66,8 +73,8 @@ internal sealed class BlockingCommands
     public bool IsServing => _servedKey != null;
 
     /// <summary>
-    /// Whether the current command may pop from <paramref name="key"/>. As in Redis 7.2, any key is allowed. While the
-    /// group has members of release 0.1.0, a blocked command may pop only from the key that became ready.
+    /// Whether the current command may pop from <paramref name="key"/>. Normally any key is allowed, as in Redis 7.2.
+    /// While the Raft group still has members of release 0.1.0, a woken command may pop only from the key that woke it.
     /// </summary>
     public bool MayTake(ReadOnlySpan<byte> key) => _servedKey == null
         || _context.Version >= GroupVersion.FirstKeyOfWaiters || key.SequenceEqual(_servedKey);
@@ -83,7 +90,7 @@ internal sealed class BlockingCommands
             return false;
         IsWaiting = true;
         if (IsServing)
-            return true;
+            return true; // a woken command found no data, and is still registered as a waiter
         byte[][] keys = new byte[keyCount][];
         for (int i = 0; i < keyCount; i++)
             keys[i] = args[firstKey + i].ToArray();
@@ -132,6 +139,8 @@ internal sealed class BlockingCommands
             foreach (BlockedClient client in waiting)
             {
                 _context.Select(client.Database);
+
+                // XREADGROUP runs even if the key is gone or has another type, so that its client gets an error.
                 if (!client.IsSuspended && (client.IsGroupRead || _context.Keyspace.Peek(key).Type == client.Type))
                     Serve(client, key);
             }
@@ -186,11 +195,14 @@ internal sealed class BlockingCommands
     public void UnblockAll() => Unblock(static _ => true);
 
     /// <summary>
-    /// Called at the first entry of a new leader. Waiters without a session id (release 0.1.0) were clients of the old
-    /// leader, and fail. The other waiters are suspended until their nodes confirm them. A client may have disconnected
-    /// while there was no leader to remove its waiter, and a push that was queued in the meantime could be applied
-    /// before the removal, and hand its element to a client that is gone.
+    /// Called at the first entry of a new leader. Suspends the waiters until their nodes confirm them. Waiters without
+    /// a session id (from release 0.1.0) were clients of the old leader, and fail instead.
     /// </summary>
+    /// <remarks>
+    /// Suspension prevents a lost element. Suppose a client in BLPOP disconnects while there is no leader, so its
+    /// waiter cannot be removed. After the election, a queued LPUSH may be applied before the removal. The element
+    /// would then be popped for a client that is gone.
+    /// </remarks>
     public void BeginTerm()
     {
         Unblock(static client => client.IncarnationId == 0);
@@ -204,8 +216,7 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>
-    /// Removes the waiters left from a node's earlier sessions (runs), and reactivates the suspended waiters of its
-    /// current session.
+    /// Removes a node's waiters from before its last restart, and reactivates its other, suspended waiters.
     /// </summary>
     /// <param name="node">The node id.</param>
     /// <param name="currentSession">The node's current session id; 0 if the node is gone.</param>

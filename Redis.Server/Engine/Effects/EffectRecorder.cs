@@ -3,10 +3,15 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Records the effects of a log entry as commands that have the same result on any Redis 7.0 or later. The recorded
-/// commands contain no scripts of clients, random choices, blocking or relative times, only their outcomes. The output
-/// is identical on every node. Apply thread only.
+/// Translates what a log entry changed (its effects) into commands that an ordinary Redis replica, version 7.0 or
+/// later, can replay. Scripts, random choices, blocking and relative times are replaced by their outcomes, so the
+/// output is identical on every node. Apply thread only.
 /// </summary>
+/// <remarks>
+/// While <see cref="Run"/> executes a command, the On… callbacks note what it changes. Afterwards the command's
+/// <see cref="EffectForm"/> selects how to record it: verbatim, or rewritten from the resulting data. Some output
+/// depends on the group version (<c>_context.Version</c>), the feature level that all Raft members support.
+/// </remarks>
 internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
     private readonly CommandContext _context;
@@ -16,7 +21,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private int _removedCount;
     private byte[] _key = new byte[64];
     private int _keyLength;
+
+    // The number of changes that the current command has made.
     private int _changes;
+
+    // The database that the recorded commands have selected.
     private int _database;
     private bool _isRunning;
 
@@ -62,10 +71,15 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         _isRunning = true;
         command.Handler!(_context, args);
         _isRunning = false;
+
+        // A failed command has changed nothing. A script, or an internal command that stands for a client's command
+        // (Form is set), makes nested calls, which have been recorded already.
         if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
-            return; // nothing changed, or the nested calls are already recorded
+            return;
 
         EffectForm form = EffectForms.ForCommand(command, _context.Version);
+
+        // These three forms are recorded even if no key was reported as modified.
         if (_changes > 0 || form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers)
             Record(form, command, args);
     }
@@ -148,14 +162,16 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (isExpired || name.SequenceEqual("hexpired"u8))
             _changes--; // expiry is not an effect of the current command
 
+        // Record changes that no running command accounts for: expiry, and keys that migrate between shard groups.
         if (_context.IsApplying && (isExpired || (!_isRunning && kind == EventClass.Generic)))
-            RecordValue(database, key); // includes keys that migrate between shard groups
+            RecordValue(database, key);
     }
 
     private void Record(EffectForm form, Command command, CommandArgs args)
     {
         switch (form)
         {
+            // Redis 7.0 lacks some BITOP operations and AGGREGATE COUNT, so their results are recorded instead.
             case EffectForm.BitOp when !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _):
                 RecordString(args[2]);
                 break;
@@ -222,6 +238,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.Group:
                 RecordGroup(args);
                 break;
+
+            // XCFGSET changes only a stream's deduplication limits. XIDMPRECORD also adds one idempotency id.
             case EffectForm.Producers when command.Name == "xcfgset":
                 BeginProducers(args[1], ids: 0);
                 break;
@@ -248,7 +266,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             With("PXAT"u8).With(expiry);
     }
 
-    /// <summary>MSETEX may name a key twice, so the resulting values are recorded, not the arguments.</summary>
+    /// <summary>
+    /// Records MSETEX. It may name a key twice, so the resulting values are recorded, not the arguments.
+    /// </summary>
     private void RecordStrings(CommandArgs args)
     {
         _ = Numbers.TryParseInteger(args[1], out long count);
@@ -354,6 +374,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
 
         long expiry = Math.Max(0, keyspace.ExpiryOf(key));
+
+        // Redis 7.0 cannot RESTORE a hash with field expiries, so such a hash is rebuilt with HSET below.
         if (value.Object is not HashValue { Expiry: not null } hash)
         {
             using DumpPayload payload = new();
@@ -377,40 +399,43 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// <summary>Records BLMPOP or BZMPOP as a pop from the key that was served.</summary>
     private void RecordPopMany(Command command, CommandArgs args)
     {
-        int end = 3 + (Numbers.TryParseInteger(args[2], out long keys) ? (int)keys : 0);
-        Begin(3 + args.Count - end, EffectForms.NonBlockingName(command)).With("1"u8).With(ChangedKey);
-        With(args, end, args.Count);
+        // The arguments are: name, timeout, numkeys, the keys, and then the options, which start at keysEnd.
+        int keysEnd = 3 + (Numbers.TryParseInteger(args[2], out long keys) ? (int)keys : 0);
+        Begin(3 + args.Count - keysEnd, EffectForms.NonBlockingName(command)).With("1"u8).With(ChangedKey);
+        With(args, keysEnd, args.Count);
     }
 
     /// <summary>Records XADD with the assigned id, and with an exact trim to the resulting length.</summary>
     private void RecordStreamEntry(CommandArgs args)
     {
         StreamValue stream = Find<StreamValue>(args[1])!;
-        int id = 2;
+
+        // Skip the options to find the id argument.
+        int idIndex = 2;
         bool isTrimmed = false, keepsUnacknowledged = false;
         while (true)
         {
-            if (args.Is(id, "nomkstream"u8))
+            if (args.Is(idIndex, "nomkstream"u8))
             {
-                id++;
+                idIndex++;
             }
-            else if (args.Is(id, "maxlen"u8) || args.Is(id, "minid"u8))
+            else if (args.Is(idIndex, "maxlen"u8) || args.Is(idIndex, "minid"u8))
             {
                 isTrimmed = true;
-                id += args[id + 1] is [(byte)'~'] or [(byte)'='] ? 3 : 2;
+                idIndex += args[idIndex + 1] is [(byte)'~'] or [(byte)'='] ? 3 : 2;
             }
-            else if (args.Is(id, "limit"u8) || args.Is(id, "idmpauto"u8))
+            else if (args.Is(idIndex, "limit"u8) || args.Is(idIndex, "idmpauto"u8))
             {
-                id += 2;
+                idIndex += 2;
             }
-            else if (args.Is(id, "idmp"u8))
+            else if (args.Is(idIndex, "idmp"u8))
             {
-                id += 3;
+                idIndex += 3;
             }
-            else if (StreamDeletion.TryParse(args, id, out StreamReferences references))
+            else if (StreamDeletion.TryParse(args, idIndex, out StreamReferences references))
             {
                 keepsUnacknowledged = references == StreamReferences.Acknowledged;
-                id++;
+                idIndex++;
             }
             else
             {
@@ -418,14 +443,17 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             }
         }
 
+        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemoved records an XDEL instead.
         isTrimmed &= !keepsUnacknowledged;
 
-        Begin(2 + (isTrimmed ? 3 : 0) + args.Count - id, "XADD"u8).With(args[1]);
+        Begin(2 + (isTrimmed ? 3 : 0) + args.Count - idIndex, "XADD"u8).With(args[1]);
         if (isTrimmed)
             With("MAXLEN"u8).With("="u8).With(stream.Count);
 
         With(stream.LastId);
-        With(args, id + 1, args.Count);
+        With(args, idIndex + 1, args.Count);
+
+        // If the new entry has an idempotency id (XADD IDMP), replicate that id too.
         if (stream.Producers?.All is { Count: > 0 } records && records.IdAt(records.Last) == stream.LastId
             && BeginProducers(args[1], ids: 1))
         {

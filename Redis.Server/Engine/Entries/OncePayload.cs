@@ -3,19 +3,21 @@ using System.Buffers.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Wraps an idempotent request with its token and the RESP version of its reply, as the RESP request <c>RAFT.ANSWER
-/// version token payload</c>. The token field is used only for transactions. A single command already contains its
-/// token (RAFT.ONCE token …), so the field is empty, and for a RESP2 client such a command needs no wrapper at all.
+/// Wraps the log payload of a RAFT.ONCE request, which runs at most once per idempotency token. The wrapper is the RESP
+/// request <c>RAFT.ANSWER version token payload</c>, where version is the RESP version of the reply. The token field is
+/// filled only for transactions, because a single command already contains its token (RAFT.ONCE token …). A single
+/// command from a RESP2 client therefore needs no wrapper.
 /// </summary>
 /// <remarks>
-/// The wrapper is RESP so that older releases read it as an unknown command and change nothing. Newer members also
-/// change nothing until the group has reached <see cref="GroupVersion.Once"/>. All members thus agree, and the
-/// proposing node need not know the group version.
+/// The wrapper is RESP for the sake of clusters with mixed releases. An older release reads it as an unknown command
+/// and changes nothing. A newer release also changes nothing until all members support RAFT.ONCE
+/// (<see cref="GroupVersion.Once"/>). All members thus agree, and the proposing node need not check their releases.
 /// </remarks>
 internal static class OncePayload
 {
     private static ReadOnlySpan<byte> Begin => "*4\r\n$11\r\nRAFT.ANSWER\r\n$1\r\n"u8;
 
+    // The token follows the one-digit version.
     private static int TokenAt => Begin.Length + "2\r\n".Length;
 
     public static byte[] Wrap(int version, byte[] token, ReadOnlySpan<byte> payload)
@@ -39,9 +41,9 @@ internal static class OncePayload
             return 0;
 
         int version = payload[Begin.Length] - '0';
-        Range place = BulkAt(payload, TokenAt);
-        token = payload[place];
-        payload = payload[BulkAt(payload, place.End.Value + "\r\n".Length)];
+        Range tokenRange = BulkAt(payload, TokenAt);
+        token = payload[tokenRange];
+        payload = payload[BulkAt(payload, tokenRange.End.Value + "\r\n".Length)];
         return version;
     }
 

@@ -15,7 +15,7 @@ internal static class ScanCommands
         Keyspace keyspace = context.Keyspace;
         ReadOnlySpan<byte> pattern = args[1];
         bool matchesAll = pattern.SequenceEqual("*"u8);
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         for (int i = 0; i < keyspace.Count; i++)
         {
@@ -25,7 +25,7 @@ internal static class ScanCommands
             count++;
         }
 
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 
     public static void Scan(CommandContext context, CommandArgs args)
@@ -39,6 +39,8 @@ internal static class ScanCommands
         long steps = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
         do
         {
+            // While some members run release 0.1.0, scripts get that release's reply format and cursors. A script can
+            // store a cursor, so the cursors must be the same on all replicas.
             cursor = context.Reply.UsesRedis70Format
                 ? keyspace.ScanBuckets(cursor, found)
                 : keyspace.Scan(cursor, found);
@@ -47,7 +49,7 @@ internal static class ScanCommands
 
         context.Reply.ArrayHeader(2);
         context.Reply.BulkString(cursor.ToString(System.Globalization.CultureInfo.InvariantCulture));
-        int place = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
         foreach (int index in found)
         {
@@ -58,7 +60,7 @@ internal static class ScanCommands
             count++;
         }
 
-        context.Reply.EndDeferred(place, '*', count);
+        context.Reply.EndDeferred(headerOffset, '*', count);
     }
 
     public static void RandomKey(CommandContext context, CommandArgs args)

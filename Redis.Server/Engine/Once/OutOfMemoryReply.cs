@@ -4,8 +4,9 @@ using System.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Builds the OOM error. If stored RAFT.ONCE replies use significant memory the error says so, because deleting keys
-/// does not free them. The byte count is node-local, so the error must not be stored or passed to a script.
+/// Builds the OOM error. The server stores the replies to RAFT.ONCE (idempotent) requests for retries, and deleting
+/// keys does not free them. If they use significant memory, the error therefore reports their size. That size differs
+/// between nodes, so the error must not be stored in replicated state or passed to a script.
 /// </summary>
 internal static class OutOfMemoryReply
 {

@@ -9,7 +9,10 @@ internal delegate void ChannelMessage(ReadOnlySpan<byte> channel, ReadOnlySpan<b
 /// </summary>
 internal sealed class Channels
 {
+    // The subscribers by name, in one table for each SubscriptionKind.
     private readonly Dict<HashSet<ISubscriber>>[] _tables = [new(), new(), new()];
+
+    // The current message, encoded for RESP2 and RESP3. The index is the protocol version minus 2.
     private readonly RespWriter[] _writers = [new() { Version = 2 }, new() { Version = 3 }];
 
     /// <summary>The publisher of keyspace notifications; null while they are disabled.</summary>
@@ -161,7 +164,7 @@ internal sealed class Channels
         }
     }
 
-    private int Deliver(SubscriptionKind kind, ReadOnlySpan<byte> word, ReadOnlySpan<byte> channel,
+    private int Deliver(SubscriptionKind kind, ReadOnlySpan<byte> messageType, ReadOnlySpan<byte> channel,
         ReadOnlySpan<byte> message, Predicate<ISubscriber>? filter)
     {
         Dict<HashSet<ISubscriber>> table = _tables[(int)kind];
@@ -172,7 +175,7 @@ internal sealed class Channels
         foreach (ISubscriber subscriber in subscribers)
         {
             if (filter is null || filter(subscriber))
-                subscriber.Push(Encode(subscriber.ProtocolVersion, word, channel, message));
+                subscriber.Push(Encode(subscriber.ProtocolVersion, messageType, channel, message));
         }
 
         ClearWriters();
@@ -180,14 +183,14 @@ internal sealed class Channels
     }
 
     /// <summary>Encodes a message once for all subscribers with the same protocol version.</summary>
-    private ReadOnlySpan<byte> Encode(int version, ReadOnlySpan<byte> word, ReadOnlySpan<byte> channel,
+    private ReadOnlySpan<byte> Encode(int version, ReadOnlySpan<byte> messageType, ReadOnlySpan<byte> channel,
         ReadOnlySpan<byte> message)
     {
         RespWriter writer = _writers[version - 2];
         if (writer.Length == 0)
         {
             writer.PushHeader(3);
-            writer.BulkString(word);
+            writer.BulkString(messageType);
             writer.BulkString(channel);
             writer.BulkString(message);
         }

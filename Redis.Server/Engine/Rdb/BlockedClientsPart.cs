@@ -3,8 +3,9 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Saves and restores the blocked commands ("waiters"), in order of arrival. Attributes that later releases added are
-/// in separate fields, one item per waiter in the same order, which older releases ignore.
+/// Saves the blocked commands such as BLPOP ("waiters") in auxiliary RDB fields of a snapshot, and restores them. The
+/// main field lists the waiters in order of arrival. Each attribute that a later release added has a separate field, so
+/// that older releases can ignore it. Such a field has one item per waiter, in the same order.
 /// </summary>
 internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 {
@@ -13,18 +14,20 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     // Each waiter's database number. Omitted if all are 0.
     private const string DatabasesField = "raft-blocked-databases";
 
-    // Each waiter's pending error, length-prefixed. Omitted if there are none.
+    // The error that each waiter gets instead of being served, because its user lost permission; length-prefixed.
+    // Omitted if there are none.
     private const string ErrorsField = "raft-blocked-refusals";
 
-    // Each waiter's RESP version, hash slot, request fingerprint and length-prefixed idempotency token; zeros for a
-    // waiter without a token. Omitted if there are none.
+    // For requests sent with an idempotency token (RAFT.ONCE): each waiter's RESP version, hash slot, request
+    // fingerprint and length-prefixed token. A waiter without a token has zeros. Omitted if no waiter has a token.
     private const string TokensField = "raft-blocked-tokens";
 
-    // The incarnation id of each waiter's node, which identifies one run of that node's process; 8 bytes each. Omitted
-    // if none is known.
+    // For each waiter, the 8-byte id of the server process that its client is connected to. The id changes at every
+    // restart. Omitted if no id is known.
     private const string IncarnationsField = "raft-blocked-runs";
 
-    // One byte per waiter, 1 if it is suspended until its node confirms it after an election. Omitted if none is.
+    // One byte per waiter: 1 if it is suspended. After an election, a waiter is suspended until its node confirms that
+    // the client is still connected. Omitted if no waiter is suspended.
     private const string SuspendedField = "raft-blocked-suspended";
 
     public void Save(RdbExtras extras)
@@ -59,9 +62,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         if (!clients.InArrivalOrder.Any(static client => client.Database > 0))
             return;
         byte[] databases = new byte[clients.Count * sizeof(int)];
-        int place = 0;
+        int index = 0;
         foreach (BlockedClient client in clients.InArrivalOrder)
-            BinaryPrimitives.WriteInt32LittleEndian(databases.AsSpan(place++ * sizeof(int)), client.Database);
+            BinaryPrimitives.WriteInt32LittleEndian(databases.AsSpan(index++ * sizeof(int)), client.Database);
         extras.Add(DatabasesField, databases);
     }
 
@@ -157,9 +160,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         if (!clients.InArrivalOrder.Any(static client => client.IncarnationId != 0))
             return;
         byte[] incarnations = new byte[clients.Count * sizeof(long)];
-        int place = 0;
+        int index = 0;
         foreach (BlockedClient client in clients.InArrivalOrder)
-            BinaryPrimitives.WriteInt64LittleEndian(incarnations.AsSpan(place++ * sizeof(long)), client.IncarnationId);
+            BinaryPrimitives.WriteInt64LittleEndian(incarnations.AsSpan(index++ * sizeof(long)), client.IncarnationId);
         extras.Add(IncarnationsField, incarnations);
     }
 

@@ -1,17 +1,21 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Stores the stream state that Redis 7.0's format lacks, in an auxiliary field before the key. First come the groups
-/// with released entries (XNACK), each with its name, whether it has a placeholder consumer, and the ids in order. Then
-/// a flag byte says whether the state of idempotent producers follows.
+/// Stores the stream state that Redis 7.0's RDB format lacks, in an auxiliary field before the stream's key. That state
+/// is the released entries (pending entries that XNACK has left without an owner) and the deduplication state of XADD
+/// IDMP producers.
 /// </summary>
+/// <remarks>
+/// The field first lists the consumer groups that have released entries. Each has its name, a flag for a placeholder
+/// consumer, and the released ids in order. Then a flag says whether the producers' state follows.
+/// </remarks>
 internal sealed class StreamSupplement
 {
     private byte[]? _pending;
 
     /// <summary>
-    /// Whether a placeholder consumer with an empty name must be written, because Redis 7.0's format requires an owner
-    /// for every pending entry.
+    /// Whether a placeholder consumer must be written. Redis 7.0's format requires an owner for every pending entry, so
+    /// released entries are saved under the consumer with the empty name, which the group may not have.
     /// </summary>
     public static bool NeedsPlaceholderConsumer(StreamGroup group) =>
         group.ReleasedCount > 0 && group.FindConsumer(default) is null;
@@ -42,7 +46,9 @@ internal sealed class StreamSupplement
     /// <summary>Holds the field's content until the next value has been read.</summary>
     public void Read(byte[] field) => _pending = field;
 
-    /// <summary>Applies the pending field, if any, to the stream that was just read.</summary>
+    /// <summary>
+    /// Applies the field from <see cref="Read"/>, if there was one, to the stream that was just loaded.
+    /// </summary>
     public void ApplyTo(in RedisValue value)
     {
         if (_pending is null)

@@ -3,6 +3,12 @@ using System.Text;
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Implements EVAL, EVALSHA, their read-only variants and the SCRIPT subcommands.</summary>
+/// <remarks>
+/// A call that is known to be read-only runs as a read, without a log entry; each command's predicate below decides
+/// that. The script cache is replicated, so only the application of a log entry (<c>IsApplying</c>) may change it. A
+/// read on the leader (<c>MayWriteBack</c>) that needs to change the cache sets <c>NeedsWriteBack</c>, and is then
+/// proposed as an entry. A read on a follower leaves the cache unchanged.
+/// </remarks>
 internal static class ScriptCommands
 {
     private const KeyFlags ReadWrite = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update;
@@ -125,12 +131,16 @@ internal static class ScriptCommands
 
         if (script is null && (script = CompileNew(context, ScriptCache.ComputeDigest(args[1]), args[1])) is null)
             return;
+
+        // Older releases never evict scripts, so eviction starts only once all members support it.
         if (isNew && context.IsApplying && context.Version >= GroupVersion.RecentScripts)
             scripts.Cache.AddEvictable(script);
         else if (isNew && context.IsApplying)
             scripts.Cache.Pin(script);
 
         Run(context, script, args, keys, isReadOnly);
+
+        // A read has not added the new script to the cache, so free its compiled code.
         if (isNew && !context.IsApplying && script.Compiled is { } compiled)
             scripts.Engine.Release(compiled);
     }

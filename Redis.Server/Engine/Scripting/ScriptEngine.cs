@@ -9,6 +9,12 @@ namespace Redis.Server.Engine.Scripting;
 /// Compiles and runs scripts and functions in the node's single Lua state. Used only on the apply thread.
 /// <see cref="ScriptCache"/> and <see cref="FunctionLibraries"/> store the scripts and functions.
 /// </summary>
+/// <remarks>
+/// Redis scripts are Lua 5.1, and are translated to run on Lua 5.4. The prelude (Prelude.lua) sets up their sandbox. A
+/// script must behave identically on all replicas, so newer behavior is switched on only by the group version, the
+/// feature level that all members of the Raft group support. One such feature is "portable" math, which uses this
+/// server's own functions instead of the platform's C library.
+/// </remarks>
 internal sealed class ScriptEngine : IDisposable
 {
     private const string ScriptChunk = "user_script";
@@ -23,16 +29,27 @@ internal sealed class ScriptEngine : IDisposable
     private readonly RedisLibrary _redis;
     private readonly JsonLibrary _json;
     private readonly MathLibrary _math;
+
+    // The int fields below are Lua registry references to values from the prelude. First, the global environments.
     private readonly int _scriptEnvironment;
     private readonly int _functionEnvironment;
+
+    // Entry points, which run compiled code.
     private readonly int _startScript;
     private readonly int _startLibrary;
     private readonly int _startFunction;
     private readonly int _startPart;
+
+    // Functions that turn a loaded chunk into a callable script.
     private readonly int _instantiate;
     private readonly int _instantiatePortable;
+
+    // Functions that switch a feature of the group version on or off.
     private readonly int _usePortable;
     private readonly int _useRedis88Details;
+
+    // Each array has one table for each of: loading a library, running a function, and running a script. They are the
+    // tables that hold REDIS_VERSION, the globals, and the "redis" tables that the global "server" refers to.
     private readonly int[] _versionTables;
     private readonly int[] _globals;
     private readonly int[] _serverAliases;
@@ -62,6 +79,8 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushPointer(_machine.ErrorSentinel);
         if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+
+        // Pop the prelude's return values, last one first.
         int prepareDetails = lua.CreateReference();
         int preparePortable = lua.CreateReference();
         _serverAliases = [lua.CreateReference(), lua.CreateReference(), lua.CreateReference()];
@@ -141,7 +160,8 @@ internal sealed class ScriptEngine : IDisposable
     /// <summary>Runs a library function and writes its reply.</summary>
     /// <param name="library">The compiled library code.</param>
     /// <param name="isPart">
-    /// Whether the code is run as a <see cref="LibraryPart"/>, which skips registration checks.
+    /// Whether the code is only the part of the library that this function needs (<see cref="LibraryPart"/>). Such code
+    /// runs without registration checks.
     /// </param>
     /// <param name="name">The function name.</param>
     /// <param name="run">The restrictions on this run.</param>
@@ -212,6 +232,7 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushReference(isPortable ? _portableVariants.GetValueOrDefault(code, code) : code);
     }
 
+    /// <summary>Calls a prelude function that switches a feature on or off, and returns the new setting.</summary>
     private bool Switch(int function, bool isOn)
     {
         _machine.Script.PushReference(function);
@@ -328,12 +349,12 @@ internal sealed class ScriptEngine : IDisposable
 
     private void WriteError(string error, string name, bool isCounted = false)
     {
-        string place = LuaMachine.FindLocation(_machine.Script) is { } found
+        string location = LuaMachine.FindLocation(_machine.Script) is { } found
             ? $" script: {name}, on {found.Source}:{found.Line}." : $" script: {name}";
         if (isCounted)
-            _context.Reply.RepeatError(Encoding.Latin1.GetBytes(error + place));
+            _context.Reply.RepeatError(Encoding.Latin1.GetBytes(error + location));
         else
-            _context.Reply.Error(error + place);
+            _context.Reply.Error(error + location);
     }
 
     /// <summary>
@@ -383,10 +404,10 @@ internal sealed class ScriptEngine : IDisposable
     private int? Compile(ReadOnlySpan<byte> code, string chunk, int environment, out string error)
     {
         int? compiled = Compile(code, chunk, environment, isPortable: false, out error);
-        if (compiled is { } plain && code.Contains((byte)'^')
+        if (compiled is { } original && code.Contains((byte)'^')
             && Compile(code, chunk, environment, isPortable: true, out _) is { } portable)
         {
-            _portableVariants.Add(plain, portable);
+            _portableVariants.Add(original, portable);
         }
 
         return compiled;
@@ -407,11 +428,11 @@ internal sealed class ScriptEngine : IDisposable
         script.PushReference(isPortable ? _instantiatePortable : _instantiate);
         script.PushReference(loaded);
         LuaOutcome outcome = _machine.Run(1, SetupInstructions, long.MaxValue);
-        int? made = outcome == LuaOutcome.Returned ? script.CreateReference() : null;
-        error = made is null ? "out of memory" : "";
+        int? instantiated = outcome == LuaOutcome.Returned ? script.CreateReference() : null;
+        error = instantiated is null ? "out of memory" : "";
         _machine.Reset();
         lua.Release(loaded);
-        return made;
+        return instantiated;
     }
 
     /// <summary>Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure.</summary>
@@ -453,6 +474,7 @@ internal sealed class ScriptEngine : IDisposable
         return 2;
     }
 
+    /// <summary>Called from Lua for redis.register_function, with the name, flags and description.</summary>
     private int Register(LuaThread lua)
     {
         string? description = lua.TypeOf(3) == LuaType.String ? Encoding.Latin1.GetString(lua.Bytes(3)) : null;
@@ -463,6 +485,7 @@ internal sealed class ScriptEngine : IDisposable
         return 0;
     }
 
+    /// <summary>Called from Lua to reword an error message of Lua 5.4 as Lua 5.1 would.</summary>
     private static int FixMessage(LuaThread lua)
     {
         lua.Push(ScriptErrors.ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(1)), LuaMachine.FindLocation(lua)));
@@ -475,10 +498,10 @@ internal sealed class ScriptEngine : IDisposable
     /// </summary>
     private static int Where(LuaThread lua)
     {
-        LuaLocation? place = LuaMachine.FindCaller(lua);
-        lua.Push(place is { } found ? $"{found.ShortSource}:{found.Line}: " : "");
-        lua.Push(place is { IsMethodCall: true });
-        lua.Push(place is null ? "?" : place.Value.CalledName ?? "");
+        LuaLocation? location = LuaMachine.FindCaller(lua);
+        lua.Push(location is { } found ? $"{found.ShortSource}:{found.Line}: " : "");
+        lua.Push(location is { IsMethodCall: true });
+        lua.Push(location is null ? "?" : location.Value.CalledName ?? "");
         return 3;
     }
 
@@ -509,7 +532,7 @@ internal sealed class ScriptEngine : IDisposable
         return 0;
     }
 
-    /// <summary>Pushes the prelude's "raw" table, which holds the managed functions.</summary>
+    /// <summary>Pushes the table of C# functions that the prelude receives as its argument "raw".</summary>
     private void PushRaw(LuaThread lua)
     {
         lua.NewTable();

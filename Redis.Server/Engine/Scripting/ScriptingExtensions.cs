@@ -6,6 +6,6 @@ internal static class ScriptingExtensions
     extension(CommandContext context)
     {
         /// <summary>The script cache, function libraries and Lua engine, created on first use.</summary>
-        public Scripts Scripts => context.Parts.Get(static own => new Scripts(own));
+        public Scripts Scripts => context.Parts.Get(static owner => new Scripts(owner));
     }
 }

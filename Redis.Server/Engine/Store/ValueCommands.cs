@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Writes a value as the commands that recreate it, like Redis's AOF rewrite, in pieces of bounded size.
+/// Writes a value as the commands that recreate it, like Redis's AOF rewrite. The output comes in pieces of bounded
+/// size, so that a large value need not be buffered whole.
 /// </summary>
 internal static class ValueCommands
 {
@@ -9,8 +10,9 @@ internal static class ValueCommands
     public const int PieceBytes = 64 * 1024;
 
     /// <summary>
-    /// Returns an enumeration whose steps each write one piece. What is written after the last step is the final piece,
-    /// which may be empty. Returns null if the value cannot be expressed as commands.
+    /// Returns an enumeration that writes one piece to <paramref name="output"/> per step; the yielded values mean
+    /// nothing. The caller takes the piece after each step, and takes a final, possibly empty piece when the
+    /// enumeration ends. Returns null if the value cannot be expressed as commands.
     /// </summary>
     public static IEnumerable<bool>? Write(byte[] key, in RedisValue value, RespWriter output) =>
         value.Object is { } collection ? collection.Serializer.WriteCommands(collection, key, output)

@@ -5,9 +5,9 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Periodic maintenance of client connections. Ten times a second it enforces maxmemory-clients, retries subscriptions
-/// that wait for a leader, updates the role reported to clients, and samples the rates that INFO reports. Once a second
-/// it closes connections that have exceeded the idle timeout or the soft output limit, and releases the spare buffers
-/// of inactive connections.
+/// that wait for a leader, updates the master or replica role that clients are told, and samples the rates that INFO
+/// reports. Once a second it closes connections that have exceeded the idle timeout or the soft output limit, and
+/// releases the spare buffers of inactive connections.
 /// </summary>
 internal sealed class ClientMaintenance(
     ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sample, ServerOptions options,
@@ -15,6 +15,8 @@ internal sealed class ClientMaintenance(
     : IDisposable
 {
     private const int TicksPerSecond = 10;
+
+    // A connection that has been inactive for this long releases its spare output buffers.
     private const int QuietMilliseconds = 2000;
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);

@@ -29,7 +29,9 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public Subscriptions Subscriptions { get; } = new();
 
-    /// <summary>The channels that the client can subscribe to.</summary>
+    /// <summary>
+    /// The channels that the client can subscribe to. A module that listens on a separate port may have its own.
+    /// </summary>
     public Channels Channels => connection.Session.ModulePort?.Channels ?? services.Channels;
 
     /// <summary>Whether the client has sent MONITOR.</summary>
@@ -57,26 +59,29 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         ReadOnlySpan<byte> frame = request.Payload.Span;
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
-        bool wasCachingGiven = Requests.Tracking is { HasCachingCommand: true };
+        bool followsClientCaching = Requests.Tracking is { HasCachingCommand: true };
         long started = services.Meter.Start();
         RequestBytes = frame.Length;
         ArgumentBytes = args.TotalLength;
         bool isAnswered = Run(request.Command!, args, reply);
         RequestBytes = 0;
         ArgumentBytes = 0;
+
+        // An error that was written as raw bytes has not been counted yet.
         if (reply.ErrorCount == 0 && reply.Head is [(byte)'-', .. ReadOnlySpan<byte> error])
             services.Meter.Statistics.CountError(error);
 
         bool hasFailed = reply.ErrorCount > 0 || reply.Head is [(byte)'-', ..];
         services.Meter.Ran(request.Command!, args, started, hasFailed, Requests);
-        if (wasCachingGiven && request.Command!.Container?.Name != "client")
+        if (followsClientCaching && request.Command!.Container?.Name != "client")
             Requests.Tracking?.HasCachingCommand = false; // CLIENT CACHING applies to one command
 
         return isAnswered;
     }
 
     /// <summary>
-    /// Executes a node-local command, or a data command that bypasses the log (raft.ignored-commands).
+    /// Executes a node-local command, or a data command that bypasses the log (raft.ignored-commands). Returns false if
+    /// the reply is deferred.
     /// </summary>
     public bool Run(Command command, CommandArgs args, RespWriter reply)
     {
@@ -96,10 +101,14 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     public void OnDenied(AclReason reason, AclContext context, string what) => services.AclLog.Add(
         new AclLogEntry(reason, context, what, UserName, ClientDescription.DescribeWithRunningCommand(connection)));
 
+    /// <summary>
+    /// Restores the ACL rules that an error quotes to what the client typed. Passwords in rules are hashed before they
+    /// enter the log, so the error would otherwise quote the hash.
+    /// </summary>
     public string AsTyped(string error)
     {
-        foreach ((string hidden, string typed) in connection.Session.OriginalAclRules)
-            error = error.Replace($"'{hidden}'", $"'{typed}'", StringComparison.Ordinal);
+        foreach ((string hashed, string typed) in connection.Session.OriginalAclRules)
+            error = error.Replace($"'{hashed}'", $"'{typed}'", StringComparison.Ordinal);
 
         return error;
     }
@@ -122,6 +131,8 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
     {
         ReadOnlySpan<byte> head = reply.Head;
         bool isMoved = head is [(byte)'-', (byte)'M', ..] && head.StartsWith("-MOVED "u8);
+
+        // A MOVED or ASK reply may need a different port for this client. The first letter is a cheap filter.
         bool mayRedirect = head is [(byte)'-', (byte)'M' or (byte)'A', ..];
         if (mayRedirect && ClientPorts.RewriteRedirect(head, connection) is { } corrected)
             connection.Output.Append(corrected);
@@ -187,6 +198,9 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
             CutOff(lacksMemory: false);
     }
 
+    /// <summary>
+    /// Closes the connection, because its output exceeds the limit or there is no memory for its reply.
+    /// </summary>
     public void CutOff(bool lacksMemory)
     {
         if (lacksMemory)

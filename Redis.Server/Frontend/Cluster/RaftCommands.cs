@@ -5,6 +5,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>RAFT.CLUSTER, RAFT.TRANSFER_LEADER and RAFT.TIMEOUT_NOW, as in RedisRaft.</summary>
+/// <remarks>
+/// A handler returns true if it has written its reply, and false if an asynchronous task will send the reply later.
+/// </remarks>
 internal static class RaftCommands
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
@@ -16,6 +19,7 @@ internal static class RaftCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
+        // RedisRaft's "RAFT <command>" prefix. It needs no handler, because it is stripped before a request runs.
         new(Gate.RaftPrefix, -2, CommandFlags.None, AclCategories.None, handler: null),
         new LocalCommand("raft.cluster", -2, Flags, AclCategories.None, Cluster),
         new LocalCommand("raft.transfer_leader", -1, Flags, AclCategories.None, TransferLeader),
@@ -86,12 +90,12 @@ internal static class RaftCommands
         return true;
     }
 
-    private static async Task InitAsync(ClientConnection client, string? wanted)
+    private static async Task InitAsync(ClientConnection client, string? clusterId)
     {
         IServerHost host = client.Services.Host;
         try
         {
-            string id = await client.Services.Membership.BootstrapAsync(wanted).ConfigureAwait(false);
+            string id = await client.Services.Membership.BootstrapAsync(clusterId).ConfigureAwait(false);
             host.ApplyLoop.Complete(client.Requests,
                 reply => reply.SimpleString(Encoding.Latin1.GetBytes("OK " + id)));
         }
@@ -111,6 +115,7 @@ internal static class RaftCommands
         {
             try
             {
+                // The getter throws if the address cannot be determined.
                 return services.Options.AdvertisedAddress.Length > 0;
             }
             catch (IOException exception)
@@ -133,13 +138,13 @@ internal static class RaftCommands
     /// </summary>
     private static async Task JoinAsync(ClientConnection client, List<string> addresses)
     {
-        using CancellationTokenSource gone = new();
-        Task<string?> joining = client.Services.Membership.JoinAsync(addresses, gone.Token);
+        using CancellationTokenSource disconnected = new();
+        Task<string?> joining = client.Services.Membership.JoinAsync(addresses, disconnected.Token);
         while (await Task.WhenAny(joining, Platform.Delay(PollInterval)).ConfigureAwait(false) != joining)
         {
             if (client.Requests.HasInputEnded)
             {
-                await gone.CancelAsync().ConfigureAwait(false);
+                await disconnected.CancelAsync().ConfigureAwait(false);
                 break;
             }
         }
@@ -166,6 +171,8 @@ internal static class RaftCommands
     private static bool TransferLeader(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         IServerHost host = client.Services.Host;
+
+        // 0 lets the leader choose the most up-to-date voter.
         long target = 0;
         if (args.Count > 2)
         {

@@ -31,6 +31,10 @@ internal static class AtomicFile
         new PosixDisk().SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(target))!);
     }
 
+    /// <summary>
+    /// Writes and syncs a new file. It gets the owner and permissions of <paramref name="templatePath"/>, if that is
+    /// not null.
+    /// </summary>
     private static void Create(string path, string? templatePath, ReadOnlySpan<byte> content)
     {
         FileStreamOptions options = new() { Mode = FileMode.Create, Access = FileAccess.Write };

@@ -6,9 +6,9 @@ namespace Redis.Server.Frontend;
 /// <summary>Copies file ownership through libc, because .NET has no API for it.</summary>
 internal static partial class FileOwner
 {
-    private const int CurrentDirectory = -100;
-    private const uint UserAndGroup = 0x18;
-    private const uint Unchanged = uint.MaxValue;
+    private const int CurrentDirectory = -100; // AT_FDCWD
+    private const uint UserAndGroup = 0x18; // STATX_UID | STATX_GID
+    private const uint Unchanged = uint.MaxValue; // -1 makes chown keep the current id
 
     // The size of struct statx and the offsets of stx_uid and stx_gid, which are the same on every architecture.
     private const int StatusLength = 256;

@@ -1,9 +1,14 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>raft.follower-role: the role that a follower reports while it serves reads and writes.</summary>
+/// <summary>
+/// raft.follower-role: the Redis role that a follower reports to clients. A follower accepts writes and forwards them
+/// to the leader, but client libraries send no writes to a node that calls itself a replica.
+/// </summary>
 internal enum FollowerRole
 {
-    /// <summary>Master in HELLO and INFO replication, replica in ROLE and the full INFO.</summary>
+    /// <summary>
+    /// Master in HELLO and INFO replication, by which libraries route commands. Replica in ROLE and the full INFO.
+    /// </summary>
     Auto,
 
     /// <summary>Master in all replies.</summary>

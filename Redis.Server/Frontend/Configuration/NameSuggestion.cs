@@ -9,10 +9,14 @@ internal static class NameSuggestion
     public static string? Find(string typed, IEnumerable<string> names)
     {
         string wanted = typed.ToLowerInvariant().Replace('_', '-');
-        (string? name, int errors) = names
+
+        // A name that lacks only its "raft." prefix counts as an exact match.
+        (string? name, int distance) = names
             .Select(name => (name, name == Prefix + wanted ? 0 : EditDistance(wanted, name)))
             .MinBy(guess => guess.Item2);
-        return errors <= Math.Min(2, typed.Length / 3) ? name : null;
+
+        // Allow one edit per three characters, and two edits at most.
+        return distance <= Math.Min(2, typed.Length / 3) ? name : null;
     }
 
     /// <summary>
@@ -20,25 +24,25 @@ internal static class NameSuggestion
     /// </summary>
     private static int EditDistance(string one, string other)
     {
-        int[,] errors = new int[one.Length + 1, other.Length + 1];
+        int[,] distance = new int[one.Length + 1, other.Length + 1];
         for (int i = 0; i <= one.Length; i++)
         {
             for (int j = 0; j <= other.Length; j++)
             {
                 if (i == 0 || j == 0)
                 {
-                    errors[i, j] = i + j;
+                    distance[i, j] = i + j;
                     continue;
                 }
 
                 bool isSame = one[i - 1] == other[j - 1];
-                int least = Math.Min(errors[i - 1, j - 1] + (isSame ? 0 : 1),
-                    Math.Min(errors[i - 1, j], errors[i, j - 1]) + 1);
+                int least = Math.Min(distance[i - 1, j - 1] + (isSame ? 0 : 1),
+                    Math.Min(distance[i - 1, j], distance[i, j - 1]) + 1);
                 bool isSwapped = i > 1 && j > 1 && one[i - 1] == other[j - 2] && one[i - 2] == other[j - 1];
-                errors[i, j] = isSwapped ? Math.Min(least, errors[i - 2, j - 2] + 1) : least;
+                distance[i, j] = isSwapped ? Math.Min(least, distance[i - 2, j - 2] + 1) : least;
             }
         }
 
-        return errors[one.Length, other.Length];
+        return distance[one.Length, other.Length];
     }
 }

@@ -28,7 +28,7 @@ internal sealed class ClientAcceptor(ClientServices services)
     private readonly OverflowConnections _overflow = new();
     private int _pendingHandshakes;
 
-    /// <summary>Takes ownership of a plain socket. Does not block.</summary>
+    /// <summary>Takes ownership of a socket without TLS. Does not block.</summary>
     public void AcceptPlain(Socket socket)
     {
         Configure(socket);
@@ -96,20 +96,24 @@ internal sealed class ClientAcceptor(ClientServices services)
     public void Accept(Transport transport, bool isTcp)
     {
         long maxClients = services.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
-        bool isRefused = services.ProtectedMode.Rejects(transport.Remote);
+        bool isProtected = services.ProtectedMode.Rejects(transport.Remote);
         if (services.Clients.Count >= maxClients)
-            _ = isRefused ? RejectAsync(transport, TooManyClients) : AcceptOverLimitAsync(transport, isTcp);
-        else if (isRefused)
+            _ = isProtected ? RejectAsync(transport, TooManyClients) : AcceptOverLimitAsync(transport, isTcp);
+        else if (isProtected)
             _ = RejectAsync(transport, ProtectedModeError);
         else
             StartClient(transport, isTcp, isOverLimit: false);
     }
 
+    /// <summary>
+    /// Handles a connection beyond maxclients. Its first bytes show whether it is another node, which is admitted so
+    /// that clients cannot lock out the quorum, or a health probe, which is answered. Any other client is rejected.
+    /// </summary>
     private async Task AcceptOverLimitAsync(Transport transport, bool isTcp)
     {
         ReadOnlyMemory<byte> first = await _overflow.PeekPrivilegedAsync(transport).ConfigureAwait(false);
         if (first.IsEmpty)
-            await RejectAsync(transport, TooManyClients).ConfigureAwait(false);
+            await RejectAsync(transport, TooManyClients).ConfigureAwait(false); // neither a node nor a probe
         else if (OverflowConnections.IsProbe(first.Span))
             await ReplyAndCloseAsync(transport, HealthCommand.Reply(services)).ConfigureAwait(false);
         else

@@ -3,7 +3,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>This node's Raft member, as connections, node-local commands and modules use it. Thread-safe.</summary>
+/// <summary>
+/// The interface through which connections, node-local commands and modules use Raft on this node. Thread-safe. The
+/// consensus lock serializes all access to the Raft server; the apply thread runs the state machine.
+/// </summary>
 internal interface IConsensus : IPeerReceiver
 {
     /// <summary>Raised under the consensus lock when role, term or leader has changed.</summary>
@@ -30,11 +33,12 @@ internal interface IConsensus : IPeerReceiver
     WriteBackpressure Backpressure { get; }
 
     /// <summary>
-    /// Turns a connection's staged requests into proposals and reads, in order, and hands them to the apply thread.
+    /// Takes the requests that a connection has parsed since the last call. In order, proposes the writes, requests a
+    /// read index for the reads, and hands them all to the apply thread.
     /// </summary>
     void Submit(RequestStream stream);
 
-    /// <summary>Proposes a new entry for the request at the head of a stream. Apply thread only.</summary>
+    /// <summary>Proposes a new entry for a connection's oldest unanswered request. Apply thread only.</summary>
     void ProposeAgain(RequestStream stream, byte[] payload);
 
     /// <summary>Registers a connection that another member has opened to this node.</summary>
@@ -50,7 +54,10 @@ internal interface IConsensus : IPeerReceiver
     /// </summary>
     T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise);
 
-    /// <summary>Runs a step that appends an entry, and reports its outcome on the apply thread.</summary>
+    /// <summary>
+    /// Runs <paramref name="propose"/>, which appends an entry. <paramref name="done"/> later gets the entry's outcome
+    /// on the apply thread.
+    /// </summary>
     ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done);
 
     /// <summary>
@@ -75,7 +82,8 @@ internal interface IConsensus : IPeerReceiver
     byte[]? RefusalUnlessLeader();
 
     /// <summary>
-    /// Whether this node has synced an entry, and how many other members are known to have it on disk.
+    /// Counts the durable copies of an entry. IsLocal: whether this node has synced it. Others: how many other members
+    /// are known to have it on disk.
     /// </summary>
     (bool IsLocal, int Others) CountCopies(long index);
 }

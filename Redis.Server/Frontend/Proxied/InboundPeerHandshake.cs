@@ -5,7 +5,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The inbound side of the <see cref="PeerHandshake"/>: validates RAFT.PEER, and then receives the peer's frames.
+/// Accepts a connection from another node. Nodes connect to the client port and send RAFT.PEER. This class validates
+/// that command, and then receives the peer's frames: Raft messages, or with PROXY, client requests that the peer
+/// relays.
 /// </summary>
 internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose purpose, AclUser user,
     ClientServices services)
@@ -13,7 +15,10 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
     /// <summary>The negotiated protocol version.</summary>
     public required int Version { get; init; }
 
-    /// <summary>Validates RAFT.PEER version cluster-id from to address [PROXY].</summary>
+    /// <summary>
+    /// Validates <c>RAFT.PEER version cluster-id from-id to-id address [PROXY]</c>. Returns false with the reason if
+    /// the peer is refused.
+    /// </summary>
     public static bool TryAccept(CommandArgs args, ClientConnection client,
         [NotNullWhen(true)] out InboundPeerHandshake? handshake, out string refusal)
     {
@@ -116,6 +121,7 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
         if (host.WasRemoved(from))
             return $"{PeerHandshake.RemovedErrorPrefix["ERR ".Length..]}: it goes on without node {from}";
 
+        // A node of another shard group sends OtherGroup in place of node ids.
         if (to != host.Self.NodeId && from != PeerHandshake.OtherGroup)
             return $"this node is {host.Self.NodeId}, not {to}";
 

@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The client of a <see cref="RequestStream"/>: a connection to this node, or a session that another node relays.
-/// Called on the apply thread.
+/// The client whose requests a <see cref="RequestStream"/> queues. It is either connected to this node, or connected to
+/// another node that relays its requests (a relayed session). Called on the apply thread.
 /// </summary>
 internal interface IRequester : IDenialObserver
 {
@@ -24,7 +24,10 @@ internal interface IRequester : IDenialObserver
     /// <summary>Receives push messages; null for a relayed session, whose own node sends them.</summary>
     ISubscriber? Subscriber { get; }
 
-    /// <summary>Runs a local command and writes its reply. Returns false if the reply is deferred.</summary>
+    /// <summary>
+    /// Runs a command that bypasses the log, such as CLIENT or CONFIG, and writes its reply. Returns false if the reply
+    /// is deferred.
+    /// </summary>
     bool ExecuteLocal(ClientRequest request, RespWriter reply);
 
     /// <summary>Runs a local command that was queued by MULTI.</summary>
@@ -33,8 +36,8 @@ internal interface IRequester : IDenialObserver
     /// <summary>Whether the output limit allows a reply of this length.</summary>
     bool MayReceive(long bytes);
 
-    /// <summary>Called instead of <see cref="Respond"/> if the reply has exceeded <see cref="MayReceive"/>.</summary>
-    /// <param name="lacksMemory">Whether the reply was dropped for lack of memory instead.</param>
+    /// <summary>Called instead of <see cref="Respond"/> when a reply cannot be delivered.</summary>
+    /// <param name="lacksMemory">True if memory ran out; false if the reply exceeded the output limit.</param>
     void CutOff(bool lacksMemory);
 
     /// <summary>
@@ -47,6 +50,6 @@ internal interface IRequester : IDenialObserver
     /// </summary>
     void OnGroupUnreachable();
 
-    /// <summary>Called after each request has left the stream.</summary>
+    /// <summary>Called after each request has been answered and removed from the stream.</summary>
     void OnAnswered();
 }

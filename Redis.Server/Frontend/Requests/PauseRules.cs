@@ -2,7 +2,10 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Decides which requests CLIENT PAUSE and the <see cref="ElectionPause"/> hold back.</summary>
+/// <summary>
+/// Decides which requests must wait during CLIENT PAUSE, or during an election pause, which holds requests back while
+/// there is no leader.
+/// </summary>
 internal static class PauseRules
 {
     /// <summary>
@@ -11,10 +14,12 @@ internal static class PauseRules
     /// </summary>
     public static bool MustWait(ClientConnection client, CommandArgs args)
     {
+        // Skip RedisRaft's optional prefix, as in "RAFT SET key value".
         args = args.From(Gate.SkipRaftPrefixes(client, args, 0));
         Command? command = client.Commands.Lookup(args);
 
-        // A peer's handshake must not wait for a leader, because electing a leader may need that very connection.
+        // Unknown, malformed and unauthenticated requests are refused at once. Commands that the network thread answers
+        // itself (InlineReply) never wait. Neither does a peer's handshake: electing a leader may need that connection.
         if (command is null || !command.Accepts(args.Count) || command == ConnectionCommands.Peer
             || command is LocalCommand { InlineReply: not null } || Gate.NeedsAuth(client, command))
         {
@@ -38,12 +43,18 @@ internal static class PauseRules
 
     private static bool NeedsLeader(ClientConnection client, Command command, CommandArgs args)
     {
-        if (client.Services.Host.Admission.State is not (NodeState.Up or NodeState.Loading) || client.Pipeline.IsRoutedToOtherGroup)
+        if (client.Services.Host.Admission.State is not (NodeState.Up or NodeState.Loading)
+            || client.Pipeline.IsRoutedToOtherGroup)
+        {
             return false;
+        }
 
+        // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
         if (client.Transaction.IsOpen)
             return TransactionControl.IsExec(command) && (client.Transaction.AccessesData || args.Count > 1);
 
+        // Of the node-local commands, only the WAIT commands need a leader, and only if this node does not forward
+        // requests. A data command needs a leader unless it is a read after READONLY.
         return command is LocalCommand ? !client.Services.Host.ForwardsRequests && WaitCommands.Rows.Contains(command)
             : command.EntersLog || !client.Requests.AllowsFollowerReads;
     }

@@ -19,11 +19,16 @@ internal enum ReplyMode : byte
 
 /// <summary>One client's unanswered requests in order, and the settings that decide how they are answered.</summary>
 /// <remarks>
-/// The requests are a ring of reusable slots with one producer and one consumer, so neither needs a lock. The network
-/// thread first stages a batch (fills its slots), and then publishes each request, which here means handing it to the
-/// apply thread and has nothing to do with pub/sub. The apply thread answers from the head, the oldest request.
+/// <para>
+/// The requests are in a ring of reusable slots with one producer and one consumer, so neither needs a lock. A request
+/// passes three steps. It is staged when the network thread has filled its slot. It is published when the network
+/// thread has submitted its batch to Raft and handed the request to the apply thread. It is answered when the apply
+/// thread, which always works on the oldest request (the head), has written its reply.
+/// </para>
+/// <para>
 /// Requests are numbered from 1. At all times <see cref="LastAnswered"/> &lt;= <see cref="LastPublished"/> &lt;=
 /// <see cref="LastStaged"/>.
+/// </para>
 /// </remarks>
 internal sealed class RequestStream(IRequester client, SendQueue output) : EngineClient, IClientIdentity
 {
@@ -42,7 +47,11 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     private long _lastStaged;
     private long _lastPublished;
     private long _lastAnswered;
+
+    // The most slots in use at once since the last TrimExcess.
     private long _peak;
+
+    // The request number and log entry of the latest write that may block. The number is -1 after ForgetEntry.
     private (long Number, EntryPosition Position) _lastEntry;
     private volatile bool _hasInputEnded;
     private volatile bool _hasLeftWhileBlocked;
@@ -63,10 +72,12 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     // The network thread sets the next properties before it stages or submits the requests that they apply to.
 
+    /// <summary>Whether the last MULTI or EXEC was sent in lower case. MONITOR shows them as they were sent.</summary>
     public bool SentLowerCaseMultiExec { get; set; }
 
     /// <summary>
-    /// The header that names the user (<see cref="UserPayload"/>); null if permissions are not rechecked.
+    /// The prefix for this client's log entries that names its ACL user (<see cref="UserPayload"/>). Null if
+    /// permissions need no second check when the entry is applied.
     /// </summary>
     public byte[]? UserHeader { get; set; }
 
@@ -76,7 +87,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// </summary>
     public byte[]? LoginRefusal { get; set; }
 
-    /// <summary>The local commands of the EXEC in flight; null if it has none.</summary>
+    /// <summary>The commands in the current EXEC that run only on this node; null if it has none.</summary>
     public TransactionLocalCommands? LocalCommands { get; set; }
 
     /// <summary>
@@ -107,7 +118,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <summary>The reads up to this request number have a confirmed read index.</summary>
     public long ConfirmedThrough { get; set; }
 
-    /// <summary>The number of the request that CLIENT UNBLOCK was last called for, and how it is to end.</summary>
+    /// <summary>
+    /// The request that the last CLIENT UNBLOCK was aimed at, and whether it ends in a timeout or an error.
+    /// </summary>
     public (long Number, UnblockReason Reason) RequestedUnblock { get; set; }
 
     /// <summary>Whether <see cref="Responder"/> will flush the output at the end of its batch.</summary>
@@ -137,7 +150,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
         set => _hasLeftWhileBlocked = value;
     }
 
-    /// <summary>Whether the next request is held back until the client has read its replies.</summary>
+    /// <summary>
+    /// Backpressure: whether the next request must wait until the client has read its earlier replies.
+    /// </summary>
     public bool IsBackedUp { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Completing this ends the client's WAIT command early; null if the client is not in WAIT.</summary>
@@ -217,6 +232,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// <param name="database">The database of a read or write.</param>
     public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, int database = 0)
     {
+        // The first request of a batch takes the lock, so that TrimExcess cannot replace the ring at the same time.
         if (_lastStaged == _lastPublished)
         {
             lock (_lock)
@@ -278,7 +294,10 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
             _lastEntry = _lastEntry.Number == number ? (-1, default) : _lastEntry;
     }
 
-    /// <summary>Gives a write its refusal, or a relayed request its reply. Apply thread only.</summary>
+    /// <summary>
+    /// Stores a reply that was produced elsewhere: the error for a refused write, or another shard group's reply to a
+    /// relayed request. Apply thread only.
+    /// </summary>
     public void Resolve(long number, ReadOnlyMemory<byte> reply)
     {
         // A relayed request may have been abandoned before its reply came (Responder.AdvanceTo).
@@ -287,8 +306,8 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     }
 
     /// <summary>
-    /// Fails one write whose outcome is unknown. The unanswered reads before it fail too, because the state may hold
-    /// the write by the time they would run. Apply thread only.
+    /// Fails one write whose outcome is unknown. The unanswered reads before it fail too: the write may still be
+    /// applied, and they must not see a write that the client sent after them. Apply thread only.
     /// </summary>
     public void FailInDoubtWrite(long number)
     {
@@ -330,6 +349,10 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
 
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
 
+    /// <summary>
+    /// The original command at a position in the running transaction, if the log has only a placeholder for it because
+    /// it may contain a password.
+    /// </summary>
     public override byte[]? UnloggedRequestAt(int position) => LocalCommands?.At(position);
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>

@@ -76,6 +76,7 @@ internal sealed class WaiterRights
     /// <summary>Proposes the error that the waiter will get. An empty error allows the command again.</summary>
     private void ProposeVerdict(EntryPosition waiter, string refusal)
     {
+        // Older releases do not know this entry, so propose it only once all members support it.
         if (_context.Version >= GroupVersion.Streams)
             _host.Consensus.ProposeViaLeader(UnblockPayload.BuildRefusal(waiter, refusal), _ => { });
     }

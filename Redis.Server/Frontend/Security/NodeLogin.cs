@@ -4,9 +4,9 @@ namespace Redis.Server.Frontend;
 /// Authenticates peers with raft.cluster-user and raft.cluster-password, independently of the ACL users.
 /// </summary>
 /// <remarks>
-/// After a restart a node knows only its configured users until it has applied the log, and after a restore only the
-/// users in the backup. If peers were checked against these stale users, a cluster whose password had changed could not
-/// elect a leader, and so would never apply the change.
+/// A node's ACL users can be stale. After a restart it knows only the users in its configuration until it has applied
+/// the log. After a restore it knows only the users in the backup. If peers logged in as ACL users, a changed password
+/// could cause a deadlock: the nodes would reject each other, elect no leader, and so never apply the password change.
 /// </remarks>
 internal sealed class NodeLogin(RaftSection options, UserDirectory users)
 {
@@ -16,7 +16,7 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
         "raft.import", "raft.answers", "raft.backup", "cluster|nodes", "cluster|myid", "replconf", "sync",
     ];
 
-    // Some of the commands belong to modules that a build may lack.
+    // Allows only the commands above. Commands of modules that this build lacks are skipped.
     private AclRights Rights => field ??= users.Rules.Parse("on -@all" + string.Concat(Commands
         .Where(name => users.Table.Find(ByteText.Encode(name.Split('|')[0])) is not null).Select(name => $" +{name}")));
 

@@ -1,9 +1,9 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The effective users of this node. Replicated users (<see cref="ReplicatedUsers"/>) override local users, which are
-/// the default user and the users in this node's configuration. With an aclfile all users are local. Modified at
-/// startup and on the apply thread; readable from any thread.
+/// The ACL users in effect on this node. They have two origins. Local users are the default user and the users in this
+/// node's configuration. Replicated users come from the Raft log, and override local users of the same name. With an
+/// aclfile all users are local. Modified at startup and on the apply thread; readable from any thread.
 /// </summary>
 internal sealed class UserDirectory
 {
@@ -31,7 +31,7 @@ internal sealed class UserDirectory
     /// <summary>The command table, ignoring rename-command.</summary>
     public CommandTable Table { get; }
 
-    /// <summary>The replicated users.</summary>
+    /// <summary>The users that were defined through the Raft log.</summary>
     public ReplicatedUsers Replicated { get; }
 
     /// <summary>The user of a connection before it logs in. Never deleted.</summary>
@@ -111,7 +111,7 @@ internal sealed class UserDirectory
         Refresh(name);
     }
 
-    /// <summary>Deletes a local user.</summary>
+    /// <summary>Deletes a local user. Returns false if there is no such user, or if it is the default user.</summary>
     public bool DeleteLocal(string name)
     {
         bool existed;
@@ -125,7 +125,7 @@ internal sealed class UserDirectory
     /// <summary>Replaces the local users (ACL LOAD). Users that still exist keep their connections.</summary>
     public void ReplaceLocal(IReadOnlyDictionary<string, AclRights> users)
     {
-        foreach ((string name, _) in LocalUsers.Where(own => !users.ContainsKey(own.Name)))
+        foreach ((string name, _) in LocalUsers.Where(local => !users.ContainsKey(local.Name)))
             DeleteLocal(name);
 
         foreach ((string name, AclRights rights) in users)
@@ -152,8 +152,8 @@ internal sealed class UserDirectory
         AclRights? before = null;
         lock (_lock)
         {
-            AclRights? rights = !UsesFile && Replicated.TryFind(name, out AclRights? shared)
-                ? shared : _local.GetValueOrDefault(name);
+            AclRights? rights = !UsesFile && Replicated.TryFind(name, out AclRights? replicated)
+                ? replicated : _local.GetValueOrDefault(name);
             AclUser? user = _users.GetValueOrDefault(name);
             if (rights is null)
             {

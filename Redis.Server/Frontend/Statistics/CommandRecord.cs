@@ -10,7 +10,7 @@ internal sealed class CommandRecord(Command command)
     /// <summary>The number of executions.</summary>
     public long Calls { get; private set; }
 
-    /// <summary>Their total duration.</summary>
+    /// <summary>The total duration of all executions.</summary>
     public long Nanoseconds { get; private set; }
 
     /// <summary>Executions that replied with an error.</summary>
@@ -31,7 +31,10 @@ internal sealed class CommandRecord(Command command)
             (_histogram ??= new LatencyHistogram()).Record(nanoseconds);
     }
 
-    /// <summary>Adds the duration of calls that were first counted with a duration of zero.</summary>
+    /// <summary>
+    /// Adds the duration of earlier calls. Consecutive fast calls are timed together, so each is first counted with a
+    /// duration of zero and gets its share here.
+    /// </summary>
     public void AddTime(long nanosecondsEach, int calls, bool isTracked)
     {
         Nanoseconds += nanosecondsEach * calls;

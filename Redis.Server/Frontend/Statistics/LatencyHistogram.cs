@@ -6,6 +6,10 @@ namespace Redis.Server.Frontend;
 /// A command's durations in an HDR histogram from 1 ns to 1 s with two significant digits. The layout is Redis's, so
 /// percentiles and buckets match.
 /// </summary>
+/// <remarks>
+/// Bucket 0 has 256 counters, for 0 to 255 ns. Bucket b above 0 covers the next power of two with 128 counters
+/// (sub-buckets), each 2^b ns wide. All counters are in one array, in ascending order.
+/// </remarks>
 internal sealed class LatencyHistogram
 {
     private const long MaxNanoseconds = 1_000_000_000;
@@ -47,28 +51,32 @@ internal sealed class LatencyHistogram
     /// </summary>
     public IEnumerable<(long Microseconds, long Cumulative)> Distribution()
     {
-        long before = 0;
+        long previousTotal = 0;
         long seen = 0;
         int index = 0;
-        for (long step = 1024; before < Count; step *= 2)
+
+        // The steps are in nanoseconds, so 1024 stands for one microsecond.
+        for (long step = 1024; previousTotal < Count; step *= 2)
         {
             int last = Math.Min(IndexOf(step), _counts.Length - 1);
             for (; index <= last; index++)
                 seen += _counts[index];
 
-            if (seen > before)
+            if (seen > previousTotal)
                 yield return (BoundsOf(last).Highest / 1000, seen);
 
-            before = seen;
+            previousTotal = seen;
         }
     }
 
     private static int IndexOf(long value)
     {
+        // Values below 256 have a Log2 of 7 here, and so fall into bucket 0.
         int bucket = BitOperations.Log2((ulong)value | (SubBuckets - 1)) - 7;
         return ((bucket + 1) * Half) + (int)(value >> bucket) - Half;
     }
 
+    /// <summary>The range of durations, in nanoseconds, that the counter at an index covers.</summary>
     private static (long Lowest, long Highest) BoundsOf(int index)
     {
         int bucket = (index / Half) - 1;

@@ -5,7 +5,8 @@ using Raft.Core;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The module's work on one node: scheduled backups, the log archive, and the supervision of restores.
+/// Runs the backup module on one node. It takes scheduled backups and archives the Raft log for point-in-time recovery.
+/// During a restore it logs the progress, and rejects data that would not fit into memory.
 /// </summary>
 internal sealed class BackupService : IModuleService
 {

@@ -6,8 +6,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Debugging;
 
 /// <summary>
-/// DEBUG, which requires enable-debug-command unless it is nested in RAFT.DEBUG EXEC. A subcommand that would change
-/// data on one node only is either replicated through the log or refused.
+/// Implements DEBUG. It requires enable-debug-command, unless it is called through RAFT.DEBUG EXEC. Replicas must not
+/// diverge, so a subcommand that changes data is either replicated through the log or refused.
 /// </summary>
 internal static class DebugCommands
 {
@@ -95,12 +95,14 @@ internal static class DebugCommands
             ? null
             : "ERR not supported by RedisRaft: DEBUG needs enable-debug-command yes or local, in the configuration file";
 
+    /// <summary>Adapts a handler that always replies at once.</summary>
     private static LocalHandler Immediate(LocalReplyHandler handler) => (client, args, reply) =>
     {
         handler(client, args, reply);
         return true;
     };
 
+    /// <summary>Creates the handler of a subcommand that turns a setting on (1) or off (0).</summary>
     private static LocalHandler Switch(
         Func<DataOptions, bool, DataOptions> change) => Immediate((client, args, reply) =>
     {
@@ -112,6 +114,7 @@ internal static class DebugCommands
     private static Subcommand Refused(string reason) =>
         new(2, int.MaxValue, Immediate((_, _, reply) => reply.Error($"ERR not supported by RedisRaft: {reason}")));
 
+    /// <summary>Replies OK and does nothing, for subcommands that have no meaning here.</summary>
     private static void Accept(ClientConnection client, CommandArgs args, RespWriter reply) =>
         reply.SimpleString(Accepted);
 
@@ -128,8 +131,8 @@ internal static class DebugCommands
         for (int i = 0; i < RandomMatches; i++)
         {
             Random.Shared.NextBytes(bytes);
-            int pattern = Random.Shared.Next(32), text = Random.Shared.Next(32);
-            Glob.Matches(bytes[..pattern], bytes[32..(32 + text)]);
+            int patternLength = Random.Shared.Next(32), textLength = Random.Shared.Next(32);
+            Glob.Matches(bytes[..patternLength], bytes[32..(32 + textLength)]);
         }
 
         reply.SimpleString("Apparently Redis did not crash: test passed"u8);
@@ -149,6 +152,7 @@ internal static class DebugCommands
 
     private static void PackedThreshold(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        // The limit is 4 GiB minus 1 MiB, as in Redis. A size of 0 restores the default.
         if (MemorySize.TryParse(Encoding.Latin1.GetString(args[2]), out long bytes) && bytes <= (4L << 30) - (1 << 20))
         {
             long threshold = bytes == 0 ? new DataOptions().QuickListPackedThreshold : bytes;

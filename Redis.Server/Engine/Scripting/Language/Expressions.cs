@@ -5,10 +5,17 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// no integers. Operands of '..' are wrapped in a function that formats numbers as Lua 5.1 does. The operators '%' and
 /// '^' become function calls, and names that Lua 5.4 reserves are renamed.
 /// </summary>
+/// <param name="tokens">The source. Each Parse method consumes tokens and writes their translation at once.</param>
+/// <param name="statements">Translates the bodies of function expressions.</param>
+/// <param name="isPortable">
+/// Whether '^' becomes a call to this server's own power function. If false, it stays an operator and uses the C
+/// library.
+/// </param>
 internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable)
 {
     private const int UnaryPriority = 8;
 
+    // The precedence of each binary operator toward its left and right operand, as in Lua 5.1's lparser.c.
     private static readonly Dictionary<string, (int Left, int Right)> Priorities = new()
     {
         ["+"] = (6, 6),
@@ -90,6 +97,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return operand;
     }
 
+    /// <summary>Copies the current token to the output, and advances.</summary>
     public void Copy()
     {
         Output.Write(tokens.Current.Text, tokens.Current.Line);
@@ -107,6 +115,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return name;
     }
 
+    /// <summary>Copies the current token, which must be the given symbol.</summary>
     public void Take(string symbol)
     {
         if (!tokens.Current.Is(symbol))
@@ -121,14 +130,20 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         Take(closing);
     }
 
+    /// <summary>Renames "goto", a keyword in Lua 5.4, and names that could collide with generated names.</summary>
     private static string Rename(string name) =>
         name == "goto" ? Translator.GeneratedPrefix + "goto"
         : name.StartsWith(Translator.GeneratedPrefix, StringComparison.Ordinal) ? name + "_" : name;
 
+    /// <summary>
+    /// Copies a variable's name, and returns its description for error messages, such as "local 'x'".
+    /// </summary>
     private string NameOperand()
     {
         string name = tokens.Current.Text;
         string kind = Scope.Describe(name);
+
+        // In Lua 5.1, a vararg function has an implicit local table named 'arg'.
         if (name == "arg" && kind == "global" && Scope is { IsVariadic: true, Outer: not null })
         {
             Scope.UsesArg = true;
@@ -139,6 +154,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return $"{kind} '{name}'";
     }
 
+    /// <summary>Translates an expression up to the first operator whose priority is at most the limit.</summary>
     private LuaOperand Parse(int limit)
     {
         tokens.Enter();
@@ -355,9 +371,9 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     }
 
     /// <summary>
-    /// Translates '%' (whose rounding differs in Lua 5.4) or '^', and its right operand, to a function call. The
-    /// operand names are passed for error messages; as trailing arguments they also truncate the right operand to one
-    /// value. The call is parenthesized to prevent a tail call, which would lose the source location.
+    /// Translates <c>a % b</c> (whose rounding differs in Lua 5.4) or <c>a ^ b</c> to <c>(f(a, b, nameOfA,
+    /// nameOfB))</c>. The names are for error messages. Because they follow b, they also truncate b to one value. The
+    /// outer parentheses prevent a tail call, which would lose the source location.
     /// </summary>
     private void ParseOperatorAsCall(in LuaOperand left, int limit)
     {

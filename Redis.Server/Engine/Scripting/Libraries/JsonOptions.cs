@@ -6,6 +6,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 internal sealed class JsonOptions
 {
+    // The three arguments of cjson.encode_sparse_array.
     public bool SparseConvert { get; set; }
 
     public int SparseRatio { get; set; }
@@ -18,17 +19,19 @@ internal sealed class JsonOptions
 
     public int NumberPrecision { get; set; }
 
+    /// <summary>cjson.encode_keep_buffer.</summary>
     public bool KeepsBuffer { get; set; }
 
     public InvalidNumberEncoding InvalidNumbers { get; set; }
 
     public bool DecodeInvalidNumbers { get; set; }
 
+    /// <summary>cjson.decode_array_with_array_mt: whether decoded arrays get <see cref="ArrayMetatable"/>.</summary>
     public bool MarksDecodedArrays { get; set; }
 
     /// <summary>
-    /// Whether a table is an array if its metatable has __is_cjson_array. True once all members of the group support
-    /// this.
+    /// Whether a table counts as an array if its metatable has __is_cjson_array. It is true once all members of the
+    /// Raft group run a release that supports this, and is not reset between scripts.
     /// </summary>
     public bool SupportsArrayMetatable { get; set; }
 

@@ -50,6 +50,8 @@ internal static unsafe class HashSeed
     public static void SetToZero(nint state, nint allocate, nint allocateData)
     {
         GlobalState* global = *(GlobalState**)(state + GlobalStateOffset);
+
+        // Sanity checks of the layout. A new state has interned only a few dozen strings, such as the reserved words.
         if (sizeof(nint) != 8 || global == null || global->Allocate != allocate || global->AllocateData != allocateData
             || !int.IsPow2(global->BucketCount) || global->StringCount is < 20 or > 1000)
         {
@@ -63,24 +65,25 @@ internal static unsafe class HashSeed
         global->Seed = 0;
         foreach (nint address in strings)
         {
-            LuaString* one = (LuaString*)address;
-            one->Hash = Hash(one, 0);
-            LuaString** bucket = &global->Buckets[one->Hash & (uint)(global->BucketCount - 1)];
-            one->NextInBucket = *bucket;
-            *bucket = one;
+            LuaString* text = (LuaString*)address;
+            text->Hash = Hash(text, 0);
+            LuaString** bucket = &global->Buckets[text->Hash & (uint)(global->BucketCount - 1)];
+            text->NextInBucket = *bucket;
+            *bucket = text;
         }
     }
 
+    /// <summary>Lists the interned strings, and verifies the hash and bucket of each.</summary>
     private static List<nint> Collect(GlobalState* global)
     {
         List<nint> strings = [];
         for (int i = 0; i < global->BucketCount; i++)
         {
-            for (LuaString* one = global->Buckets[i]; one != null; one = one->NextInBucket)
+            for (LuaString* text = global->Buckets[i]; text != null; text = text->NextInBucket)
             {
-                if (one->Hash != Hash(one, global->Seed) || (one->Hash & (uint)(global->BucketCount - 1)) != (uint)i)
+                if (text->Hash != Hash(text, global->Seed) || (text->Hash & (uint)(global->BucketCount - 1)) != (uint)i)
                     throw Unexpected();
-                strings.Add((nint)one);
+                strings.Add((nint)text);
             }
         }
 

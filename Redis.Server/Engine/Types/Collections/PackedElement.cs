@@ -23,7 +23,7 @@ internal readonly ref struct PackedElement
     /// <summary>The bytes of an element that is not an integer.</summary>
     public ReadOnlySpan<byte> Text => _text;
 
-    /// <summary>Creates an element from text, as an integer if it is the canonical form of one.</summary>
+    /// <summary>Creates an element from text. The canonical decimal form of an integer becomes that integer.</summary>
     public static PackedElement FromText(ReadOnlySpan<byte> text) =>
         Numbers.TryParseInteger(text, out long integer) ? new PackedElement(integer) : new PackedElement(text);
 

@@ -11,6 +11,8 @@ internal sealed class HashValue : RedisObject
     private ListPack _pack;
     private Dict<byte[]>? _table;
     private ExpiryTable? _expiry;
+
+    // The heap size of the fields and values in _table.
     private long _elementBytes;
 
     public HashValue()
@@ -28,6 +30,7 @@ internal sealed class HashValue : RedisObject
 
     public override int Count => _table?.Count ?? _pack.Count / 2;
 
+    // 56 is the heap size of this object itself.
     public override long MemoryBytes => 56 + (_expiry?.MemoryBytes ?? 0)
         + (_table == null ? HeapSize.Array(_pack.Capacity) : _table.TableBytes + _elementBytes);
 
@@ -186,7 +189,9 @@ internal sealed class HashValue : RedisObject
     /// <summary>One step of HSCAN over the table of a large hash.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _table!.Scan(cursor, found);
 
-    /// <summary>One step of HSCAN with the cursor values that release 0.1.0 of this server uses.</summary>
+    /// <summary>
+    /// Like <see cref="Scan"/>, but with cursors that are compatible with release 0.1.0 of this server.
+    /// </summary>
     public ulong ScanBuckets(ulong cursor, List<int> found) => _table!.ScanBuckets(cursor, found);
 
     /// <summary>Whether the field has expired at <paramref name="now"/>.</summary>
@@ -202,13 +207,19 @@ internal sealed class HashValue : RedisObject
         return clone;
     }
 
+    /// <summary>Returns a copy-on-write copy for a snapshot.</summary>
     public override RedisObject Freeze() =>
         _table == null
             ? Clone() : new HashValue(default(ListPack)) { _table = _table.Freeze(), _expiry = _expiry?.Clone() };
 
+    /// <summary>
+    /// Returns the bytes with which a small hash is stored inline in its key's record, without a heap object. Returns
+    /// the default value for a hash table, or if a field has an expiry.
+    /// </summary>
     public override PackedValue Pack() =>
         _table == null && _expiry == null ? new PackedValue(RecordKind.Hash, _pack.Bytes) : default;
 
+    /// <summary>Copies the listpack out of the key's record, which it has outgrown.</summary>
     public override void DetachFromRecord() => _pack.Detach();
 
     public override void AddTo(ref Digest digest)
@@ -217,6 +228,9 @@ internal sealed class HashValue : RedisObject
             AddField(ref digest, new HashField(cursor.Field, cursor.Value));
     }
 
+    /// <summary>
+    /// Adds the fields to a checksum of the data, and yields the number of bytes hashed in each step.
+    /// </summary>
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         if (_table == null)
@@ -226,6 +240,7 @@ internal sealed class HashValue : RedisObject
             yield return AddField(ref digest.Value, FieldAt(index));
     }
 
+    /// <summary>Hashes a field's name, expiry and value. Returns the length of the name and value.</summary>
     private int AddField(ref Digest digest, HashField field)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
@@ -245,6 +260,8 @@ internal sealed class HashValue : RedisObject
         ref byte[] stored = ref _table!.GetOrAdd(field, out bool existed);
         _elementBytes += HeapSize.Array(value.Length) +
             (existed ? -HeapSize.Array(stored.Length) : HeapSize.Array(field.Length));
+
+        // Overwrite in place, unless a snapshot's copy may still read the old value.
         if (existed && stored.Length == value.Length && !_table.IsShared)
             value.CopyTo(stored);
         else

@@ -39,19 +39,19 @@ internal static class HyperLogLogCommands
         HyperLogLogEditor editor = new(
             isNew ? HyperLogLog.Create() : context.Keyspace.BufferForWrite(value, 0, value.Length)[..value.Length],
             context.Options.HllSparseMaxBytes);
-        bool isRaised = isNew;
+        bool isChanged = isNew;
         bool isCorrupt = false;
         for (int i = 2; i < args.Count && !isCorrupt; i++)
         {
             (int register, byte count) = HllHash.Locate(args[i]);
             HllChange change = editor.Raise(register, count);
-            isRaised |= change == HllChange.Raised;
+            isChanged |= change == HllChange.Raised;
             isCorrupt = change == HllChange.Corrupt;
         }
 
-        if (isRaised && !isCorrupt)
+        if (isChanged && !isCorrupt)
             HyperLogLog.Invalidate(editor.Value);
-        if (isRaised)
+        if (isChanged)
             Store(context, args[1], entry, editor);
         if (isCorrupt)
         {
@@ -59,9 +59,9 @@ internal static class HyperLogLogCommands
             return;
         }
 
-        if (isRaised)
+        if (isChanged)
             context.Keyspace.SignalModified(args[1], EventClass.String, "pfadd"u8);
-        context.Reply.Integer(isRaised);
+        context.Reply.Integer(isChanged);
     }
 
     public static void PfCount(CommandContext context, CommandArgs args)
@@ -91,6 +91,7 @@ internal static class HyperLogLogCommands
                 return;
             }
 
+            // On the leader, a read asks to be proposed as a log entry. Applying that entry stores the estimate.
             context.NeedsWriteBack = context.MayWriteBack;
             if (context.IsApplying)
                 StoreEstimate(context, args[1], cardinality);
@@ -206,6 +207,9 @@ internal static class HyperLogLogCommands
             reply.Integer(HllDense.Get(registers, i));
     }
 
+    /// <summary>
+    /// Formats sparse registers as PFDEBUG DECODE does: v for a run of values, z or Z for a run of zeros.
+    /// </summary>
     private static string Describe(ReadOnlySpan<byte> runs)
     {
         StringBuilder text = new();
@@ -259,8 +263,9 @@ internal static class HyperLogLogCommands
     }
 
     /// <summary>
-    /// Finds a HyperLogLog for writing; none if the key is absent. If the key is absent and
-    /// <paramref name="errorIfAbsent"/> is not empty, that error is written, but the result is still true.
+    /// Finds a HyperLogLog for writing, and its position in the key table (<paramref name="entry"/>, negative if
+    /// absent). Returns false after replying with an error if the key holds something else. For an absent key it
+    /// returns true, after writing <paramref name="errorIfAbsent"/> if that is given.
     /// </summary>
     private static bool TryWrite(
         CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry,
@@ -277,7 +282,8 @@ internal static class HyperLogLogCommands
 
         if (!IsValid(context, value.IsInteger ? default : value.Buffer[..value.Length]))
             return false;
-        // As in Redis, convert the string to the raw encoding before validating it further.
+
+        // As in Redis, convert the string to the raw encoding, in which it can be modified in place.
         value = value.Resize(value.Length);
         context.Keyspace.Store(entry, value);
         return true;

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Raises the registers of one HyperLogLog, in place if it is dense. A sparse one can grow, so it is edited in a copy,
-/// which the caller must store (<see cref="Replacement"/>).
+/// Updates the registers of one HyperLogLog. A dense HyperLogLog is changed in place. A sparse HyperLogLog can grow, so
+/// it is edited in a copy, which the caller must store (<see cref="Replacement"/>).
 /// </summary>
 internal ref struct HyperLogLogEditor
 {
@@ -24,6 +24,7 @@ internal ref struct HyperLogLogEditor
     /// <summary>The new array if the value had to be copied; otherwise null.</summary>
     public readonly byte[]? Replacement => _copy;
 
+    /// <summary>Sets a register to <paramref name="count"/> if that is greater than its current value.</summary>
     public HllChange Raise(int register, byte count)
     {
         if (!HyperLogLog.IsSparse(_value))

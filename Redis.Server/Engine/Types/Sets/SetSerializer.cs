@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Serializes sets as RDB, as commands and into a digest.</summary>
+/// <summary>Writes a set in RDB format, as the SADD commands that recreate it, or into DEBUG DIGEST.</summary>
 internal sealed class SetSerializer : ValueSerializer<SetValue>
 {
     public static SetSerializer Instance { get; } = new();
@@ -10,6 +10,10 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
     protected override RdbType TypeOf(SetValue value, RdbDialect dialect) =>
         value.Integers != null ? RdbType.SetIntSet : RdbType.Set;
 
+    /// <summary>
+    /// Writes a small set at once and returns null. For a large set, returns an enumeration that writes one member per
+    /// step, so that the caller can pause in between. The yielded values mean nothing.
+    /// </summary>
     protected override IEnumerable<bool>? Write(SetValue value, RdbDialect dialect, RdbOutput output)
     {
         if (value.Integers is { } integers)
@@ -30,6 +34,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
 
     protected override IEnumerable<bool> Rebuild(SetValue value, byte[] key, RespWriter output)
     {
+        // Use a copy-on-write copy, because the set may change between the steps of the enumeration.
         SetValue set = (SetValue)value.Freeze();
         return ValueCommands.WriteMembers(key, "SADD", set.Count, 1, next => output.BulkString(set[next]), output);
     }

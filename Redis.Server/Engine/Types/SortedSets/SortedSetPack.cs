@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A small sorted set as Redis's listpack: member, score, member, score, in order. Everything is O(n).
+/// A small sorted set as Redis's listpack: member, score, member, score, in order. An entry is one member with its
+/// score, and its position is the member's byte offset in the listpack. Everything is O(n).
 /// </summary>
 internal struct SortedSetPack
 {
@@ -11,11 +12,12 @@ internal struct SortedSetPack
 
     public readonly ListPack Pack => _pack;
 
+    /// <summary>If the listpack is a slice of a shared array, copies it to its own array.</summary>
     public void Detach() => _pack.Detach();
 
     public readonly int Count => _pack.Count / 2;
 
-    /// <summary>Position of the entry of <paramref name="member"/>.</summary>
+    /// <summary>Position of the entry of <paramref name="member"/>, or <see cref="ListPack.None"/>.</summary>
     public readonly int Find(ReadOnlySpan<byte> member) =>
         _pack.Find(PackedElement.FromText(member), _pack.First, skip: 1);
 
@@ -60,6 +62,7 @@ internal struct SortedSetPack
     /// <summary>Position of the entry of <paramref name="rank"/>.</summary>
     public readonly int Seek(int rank) => _pack.Seek(rank * 2);
 
+    /// <summary>The ranks of the entries between two bounds.</summary>
     public readonly RankRange Within<TBound>(TBound start, TBound end) where TBound : IScoreBound, allows ref struct
     {
         int position = SkipBelow(start, _pack.First, out int first);

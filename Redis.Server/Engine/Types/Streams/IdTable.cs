@@ -9,8 +9,8 @@ internal readonly record struct IdPosition(int Page, int Index);
 
 /// <summary>
 /// A map sorted by stream id, in pages of up to 128 entries, so that lookups, inserts and removals are fast anywhere in
-/// it. A copy duplicates only the list of pages. The pages are shared, and either table clones a page before it
-/// modifies it.
+/// it. Copying a table duplicates only the list of pages. Both tables then share the pages, and each clones a page
+/// before it modifies it.
 /// </summary>
 internal sealed class IdTable<T>
     where T : struct
@@ -21,7 +21,7 @@ internal sealed class IdTable<T>
     private readonly MemoryCounter _memory;
     private Page[] _pages = [];
 
-    // The index of the first live page. Removing from the front advances it instead of shifting the others.
+    // The pages in use are _pages[_first.._end]. Removing the first page advances _first instead of shifting the array.
     private int _first;
     private int _end;
 
@@ -74,7 +74,10 @@ internal sealed class IdTable<T>
     public bool IsAt(IdPosition place, StreamId id) =>
         !IsNone(place) && place.Index < _pages[place.Page].Count && _pages[place.Page].IdAt(place.Index) == id;
 
-    /// <summary>Finds the first entry at or after <paramref name="id"/>; none if all are before it.</summary>
+    /// <summary>
+    /// Finds the first entry at or after <paramref name="id"/>. If there is none, <see cref="IsNone"/> is true for the
+    /// result.
+    /// </summary>
     public IdPosition Seek(StreamId id)
     {
         int page = LastPageFrom(id);
@@ -83,7 +86,10 @@ internal sealed class IdTable<T>
             : index < _pages[page].Count ? new IdPosition(page, index) : new IdPosition(page + 1, 0);
     }
 
-    /// <summary>Finds the last entry at or before <paramref name="id"/>; none if all are after it.</summary>
+    /// <summary>
+    /// Finds the last entry at or before <paramref name="id"/>. If there is none, <see cref="IsNone"/> is true for the
+    /// result.
+    /// </summary>
     public IdPosition SeekBack(StreamId id)
     {
         IdPosition place = Seek(id);
@@ -143,7 +149,7 @@ internal sealed class IdTable<T>
     }
 
     /// <summary>
-    /// Finds the last page that starts at or before the id, or one before the first page if there is none.
+    /// Returns the index of the last page that starts at or before the id, or <c>_first - 1</c> if there is none.
     /// </summary>
     private int LastPageFrom(StreamId id)
     {
@@ -183,6 +189,7 @@ internal sealed class IdTable<T>
         return index > count / 2 ? (page + 1, index - count / 2) : (page, index);
     }
 
+    /// <summary>Merges the following page into the given page.</summary>
     private void Merge(int page)
     {
         Page target = GetWritablePage(page);
@@ -213,6 +220,8 @@ internal sealed class IdTable<T>
         if (_end == _pages.Length)
         {
             int count = _end - _first;
+
+            // Grow by about three eighths.
             Page[] larger = new Page[Math.Max(1, count + count / 4 + count / 8 + 1)];
             Array.Copy(_pages, _first, larger, 0, count);
             at -= _first;
@@ -247,11 +256,17 @@ internal sealed class IdTable<T>
 
         public int Count { get; private set; }
 
+        /// <summary>
+        /// The table's generation when this page was created. A page of an older generation may be shared.
+        /// </summary>
         public int Edition { get; init; }
 
         /// <summary>Whether the page must be split: it has no space at the end and is more than half full.</summary>
         public bool IsFull => _first + Count == PageSize && Count > PageSize / 2;
 
+        /// <summary>
+        /// The estimated heap size: this object, the reference to it, and both arrays (16 bytes per id).
+        /// </summary>
         public long MemoryBytes => 48 + 8 + HeapSize.Array(_ids.Length * (16 + Unsafe.SizeOf<T>())) + 24;
 
         private Span<StreamId> Ids => _ids.AsSpan(_first, Count);

@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Allocates the nodes (listpacks of entries) of a large stream as adjacent slices of large arrays, called blocks. A
-/// full node wastes no space, the garbage collector has nothing to move, and a stream that is trimmed as it grows
-/// reuses its blocks.
+/// Allocates the nodes (listpacks of entries) of a large stream as adjacent slices of large arrays, called blocks.
+/// Compared with one array per node, this wastes no space after a full node, and gives the garbage collector fewer
+/// objects to move. A stream that is trimmed as it grows also reuses its blocks.
 /// </summary>
 internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
@@ -12,7 +12,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     private const int DefaultNodeSize = 4096;
     private const int NodeCapacity = DefaultNodeSize + 512;
 
-    // Offset 0 is skipped, because it marks a listpack that has its own array.
+    // No node starts at offset 0 of a block, because ListPack takes offset 0 to mean that it owns the whole array.
     private const int FirstNodeOffset = 8;
 
     private const int MinBlockSize = 16 * 1024;
@@ -28,7 +28,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     // An emptied block that is kept for reuse.
     private byte[]? _spareBlock;
 
-    /// <summary>Allocates a new last node. The previous one must have been closed.</summary>
+    /// <summary>Allocates a new last node. Call <see cref="SealNode"/> on the previous last node first.</summary>
     /// <param name="entryBytes">The size of the node's first entry.</param>
     /// <param name="streamBytes">The size of all the stream's nodes.</param>
     public ListPack AllocateNode(int entryBytes, long streamBytes)
@@ -61,8 +61,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     public void Share() => _block = null;
 
     /// <summary>
-    /// Handles a removed node. If few nodes remain in its block, they are copied to arrays of their own, and the block
-    /// is kept for reuse unless a copy of the stream shares it. Returns the change in the moved nodes' memory.
+    /// Called after a node was removed from the table. If few nodes remain in its block, copies them to separate
+    /// arrays, so that the block can be freed or reused. Returns the change in the memory size of the copied nodes.
     /// </summary>
     public long Remove(StreamId id, in StreamNode removed, long streamBytes)
     {
@@ -72,7 +72,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (!removed.Pack.IsSlice)
             return 0;
 
-        // The nodes of a block are adjacent in the table too, apart from those that have already moved out.
+        // Find the block's remaining nodes, from first up to end. They are the removed node's neighbors in the table.
         IdPosition first = nodes.Seek(id);
         IdPosition before = nodes.Previous(first);
         for (; IsIn(block, before); before = nodes.Previous(before))
@@ -82,7 +82,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         for (; IsIn(block, end); end = nodes.Next(end))
             liveBytes += nodes.ValueAt(end).Pack.Capacity;
 
-        // Nodes at the start of a long stream will be trimmed soon, so they are not worth moving.
+        // Keep the block if more than a quarter of it is in use. Keep the first block of a long stream until it is
+        // empty, because its nodes will be trimmed soon anyway.
         if (liveBytes > (nodes.IsNone(before) && streamBytes > MaxBlockSize ? 0 : block.Length / 4))
             return 0;
         long memoryChange = 0;
@@ -96,6 +97,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
         if (_block == block)
             _block = null;
+
+        // Reuse the block only if nothing refers to it: no copy of the stream, and no node further away in the table.
         if (removed.IsUnshared(nodes.Generation) && IsBlockBoundary(before) && IsBlockBoundary(end)
             && streamBytes >= MaxBlockSize)
         {

@@ -25,8 +25,8 @@ internal static class StreamArguments
     }
 
     /// <summary>
-    /// Parses all ids from argument <paramref name="first"/> on up front, so that an invalid one leaves the command
-    /// without effect. Returns false after replying with an error.
+    /// Parses all ids, starting at argument <paramref name="first"/>. Call it before changing anything, so that an
+    /// invalid id leaves the command without effect. Returns false after replying with an error.
     /// </summary>
     public static bool TryIds(CommandContext context, CommandArgs args, int first, Span<StreamId> ids)
     {

@@ -24,6 +24,8 @@ internal struct StreamClaim
     public static bool TryParse(CommandContext context, CommandArgs args, out StreamClaim claim, out int idsEnd)
     {
         claim = new StreamClaim { _deliveryTime = context.Now, _deliveryCount = UnchangedCount };
+
+        // XCLAIM key group consumer min-idle-time id [id ...] [options]: the first id is argument 5.
         idsEnd = 5;
         if (!context.TryInteger(args[4], long.MinValue, long.MaxValue, out claim._minIdle,
             "ERR Invalid min-idle-time argument for XCLAIM"u8))
@@ -85,10 +87,14 @@ internal struct StreamClaim
     public readonly bool TryClaim(CommandContext context, StreamGroup group, StreamConsumer consumer, StreamId id)
     {
         bool isPending = group.TryFindPending(id, out PendingEntry pending);
+
+        // A pending entry must have been idle long enough. Any other entry can be claimed only with FORCE.
         if (isPending ? !pending.IsIdle(context.Now, _minIdle) : !_isForced)
             return false;
         if (!isPending)
             pending = new PendingEntry(id, consumer, context.Now, 1);
+
+        // The delivery count is RETRYCOUNT if given. Otherwise it is incremented, except with JUSTID.
         group.SetPending(id, consumer, _deliveryTime,
             _deliveryCount != UnchangedCount ? _deliveryCount
             : _repliesWithIds ? pending.DeliveryCount
@@ -157,7 +163,8 @@ internal struct StreamClaim
         context.TryInteger(text, long.MinValue, long.MaxValue, out number, error);
 
     /// <summary>
-    /// A negative or future time is replaced by the current time, because the client's clock may differ.
+    /// Sets the delivery time, and always returns true. A negative or future time is replaced by the current time,
+    /// because the client's clock may differ.
     /// </summary>
     private bool SetTime(long now, long time)
     {

@@ -24,6 +24,8 @@ internal static class SubstringCommands
         if (!context.TryWriteString(key, out RedisValue old, out int entry))
             return;
         int length = suffix.Length;
+
+        // The entry is the key's position in the key table, and negative if the key does not exist.
         if (entry < 0)
         {
             context.Keyspace.Set(key, RedisValue.FromString(suffix));
@@ -53,6 +55,9 @@ internal static class SubstringCommands
 
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> text = value.IsNone ? default : value.AsSpan(scratch);
+
+        // As in Redis, an end before the start of the string is clamped to 0, unless both offsets are negative and
+        // reversed.
         bool isBackwards = start < 0 && end < 0 && start > end;
         start = Math.Max(0, start < 0 ? text.Length + start : start);
         end = end < 0 ? text.Length + end : end;
@@ -64,7 +69,7 @@ internal static class SubstringCommands
 
     public static void SetRange(CommandContext context, CommandArgs args)
     {
-        ReadOnlySpan<byte> key = args[1], part = args[3];
+        ReadOnlySpan<byte> key = args[1], replacement = args[3];
         if (!context.TryInteger(args[2], out long offset))
             return;
         if (offset < 0)
@@ -76,17 +81,17 @@ internal static class SubstringCommands
         if (!context.TryWriteString(key, out RedisValue value, out int entry))
             return;
         int oldLength = value.IsNone ? 0 : value.Length;
-        if (part.IsEmpty)
+        if (replacement.IsEmpty)
         {
             context.Reply.Integer(oldLength);
             return;
         }
 
-        if (!TryCheckLength(context, offset, part.Length))
+        if (!TryCheckLength(context, offset, replacement.Length))
             return;
-        int length = Math.Max(oldLength, (int)offset + part.Length);
+        int length = Math.Max(oldLength, (int)offset + replacement.Length);
         value = value.Resize(length);
-        part.CopyTo(context.Keyspace.BufferForWrite(value, (int)offset, part.Length)[(int)offset..]);
+        replacement.CopyTo(context.Keyspace.BufferForWrite(value, (int)offset, replacement.Length)[(int)offset..]);
         if (entry < 0)
             context.Keyspace.Set(key, value);
         else

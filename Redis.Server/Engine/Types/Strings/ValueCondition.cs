@@ -33,7 +33,7 @@ internal readonly ref struct ValueCondition
 
     private bool IsNegated => Kind is ComparisonKind.NotEqual or ComparisonKind.NotEqualDigest;
 
-    /// <summary>Parses a condition. Returns false if the name is not one.</summary>
+    /// <summary>Parses a condition. Returns false if the name is not IFEQ, IFNE, IFDEQ or IFDNE.</summary>
     public static bool TryParse(ReadOnlySpan<byte> name, ReadOnlySpan<byte> operand, out ValueCondition condition)
     {
         ComparisonKind kind = System.Text.Ascii.EqualsIgnoreCase(name, "ifeq"u8) ? ComparisonKind.Equal
@@ -51,6 +51,7 @@ internal readonly ref struct ValueCondition
     /// </summary>
     public bool TryCompare(CommandContext context, in RedisValue value, out bool isMet)
     {
+        // An absent value meets only the negated conditions.
         isMet = Kind == ComparisonKind.None || IsNegated;
         if (Kind == ComparisonKind.None || value.IsNone)
             return true;
