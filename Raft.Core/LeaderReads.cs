@@ -9,6 +9,7 @@ internal sealed class LeaderReads(RaftState state)
 {
     private const long NoRoundYet = long.MaxValue;
 
+    // Pending reads, oldest first: those of this server, and those for which followers have requested a read index.
     private readonly RingBuffer<Batch> _local = new();
     private readonly RingBuffer<Batch> _remote = new();
 
@@ -21,12 +22,15 @@ internal sealed class LeaderReads(RaftState state)
     {
         Leadership leadership = state.Leadership!;
         Batch batch = CreateBatch(state.NodeId, readId);
+        // A sole voter, or a leader with a lease, needs no new heartbeat round. Reads are released in order, so this
+        // shortcut is not taken while an earlier read still waits for a round.
         if ((leadership.IsSoleVoter || HasLease(leadership)) && !IsWaiting(_local))
             batch = batch with { Round = leadership.ConfirmedRound };
 
         if (_local.Count > 0)
         {
             ref Batch last = ref _local[_local.Count - 1];
+            // Merge the two batches if they differ only in their read id.
             if (last == batch with { ReadId = last.ReadId })
             {
                 last = batch;
@@ -40,6 +44,7 @@ internal sealed class LeaderReads(RaftState state)
     /// <summary>Handles a follower's request for a read index.</summary>
     public void Receive(int from, in ReadIndexRequest request)
     {
+        // Refuse, with the read index -1, unless this server leads in the request's term and knows the sender.
         if (state.Leadership is not { } leadership || request.Term != state.Term
             || leadership.Find(from) is not { } peer)
         {
@@ -47,13 +52,13 @@ internal sealed class LeaderReads(RaftState state)
             return;
         }
 
-        if (peer.IsWiped)
+        if (peer.IsWiped) // the follower's disk was replaced, so it has lost entries that it acknowledged
         {
             state.Callbacks.Send(from, new ReadIndexReply(state.Term, request.ReadId, ReadIndexReply.Wiped));
             return;
         }
 
-        peer.EndQuiescence();
+        peer.EndQuiescence(); // return to the normal heartbeat interval
         Batch batch = CreateBatch(from, request.ReadId);
         if (leadership.IsMajorityWith(peer))
         {
@@ -96,8 +101,8 @@ internal sealed class LeaderReads(RaftState state)
 
     /// <summary>
     /// Releases the reads that were requested before the entry at <paramref name="index"/> was proposed. A majority has
-    /// stored that entry, so it still accepted this leader after the reads arrived. That confirms the reads just as a
-    /// heartbeat round would.
+    /// stored that entry, so that majority still accepted this leader after the reads arrived. That confirms the reads
+    /// just as a heartbeat round would.
     /// </summary>
     public void ReleaseBefore(long index)
     {

@@ -22,9 +22,11 @@ internal static class StatusReport
             state.Snapshot?.Id,
             state.Configuration,
             state.Configurations.LatestIndex <= state.Committed && !state.Configuration.IsJoint,
+            // The time since a follower last heard from its leader; zero if it has done so since the last tick.
             follows && !state.HeardLeader ? state.Now - state.LeaderContact : TimeSpan.Zero,
             isTransferring,
             peers)
+        // A server has "forgotten" an entry if it acknowledged the entry and then lost it from its disk.
         { HasForgotten = state.LostEntry != EntryId.None, Forgotten = state.LastLostEntry };
     }
 
@@ -44,6 +46,10 @@ internal static class StatusReport
         peer.IsWiped)
     { HasForgotten = peer.HasLostEntries, AnsweredRound = peer.AnsweredRound };
 
+    /// <summary>
+    /// How much older a peer's last matching entry is than the leader's last entry; null if the matching entry has been
+    /// compacted.
+    /// </summary>
     private static TimeSpan? LagTime(RaftState state, long match)
     {
         if (match == state.Log.Last.Index)

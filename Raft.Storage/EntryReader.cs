@@ -3,14 +3,16 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Reads uncached entries from the segment files, one window of consecutive records at a time. It is designed for one
-/// sequential consumer; two would keep evicting each other's window.
+/// Reads log entries that are no longer cached in memory from the log's segment files. It reads a window of consecutive
+/// records at a time, and keeps the last window. It is designed for one sequential consumer; two consumers would keep
+/// evicting each other's window.
 /// </summary>
 internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
 {
     /// <summary>Bytes that are read at once, unless a single record has more.</summary>
     public const int WindowSize = 64 * 1024;
 
+    // Load collects a window's entries in this list, and then stores them in the array below.
     private readonly List<LogEntry> _window = [];
     private LogEntry[] _slice = [];
 
@@ -47,11 +49,13 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     private SegmentFile SegmentOf(LogPosition position, long index) => segments.Find(position.Segment)
         ?? throw new InvalidOperationException($"Segment {position.Segment} was removed while entry {index} is held.");
 
+    /// <summary>Replaces the window with one that starts at the entry <paramref name="first"/>.</summary>
     private void Load(long first)
     {
         LogPosition start = entries.PositionAt(first);
         SegmentFile segment = SegmentOf(start, first);
         ReadOnlyMemory<byte> bytes = Read(segment, start.Offset, WindowSize);
+        // If the first record is larger than a window, read that record in full.
         if (TryParse(bytes.Span, start, first, out LogRecord record) && record.Size > bytes.Length
             && record.Size <= Math.Min(segment.File.Length - start.Offset, Array.MaxLength))
         {

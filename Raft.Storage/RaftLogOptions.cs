@@ -32,25 +32,25 @@ public sealed record RaftLogOptions
     public bool Fsync { get; init; } = true;
 
     /// <summary>
-    /// How long the log must be idle before it writes a mark record, which lets recovery detect corruption of the last
-    /// batch. Default 100 ms.
+    /// How long the log must be idle before it appends a mark, a record without an entry. The mark lets recovery detect
+    /// corruption of the last batch of entries. Default 100 ms.
     /// </summary>
     public TimeSpan IdleMark { get; init; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// The write rate, in bytes per second, up to which new segments are preallocated with zeros. That shortens syncs
-    /// but doubles the bytes written. Default 8 MiB.
+    /// New segments are filled with zeros in advance while the log's write rate is at most this many bytes per second.
+    /// Filling shortens syncs but doubles the bytes written. Default 8 MiB.
     /// </summary>
     public long MaxFillRate { get; init; } = 8 * 1024 * 1024;
 
     /// <summary>
     /// Disk space in bytes that the log leaves free. The log fails a write rather than use this space, so that the node
-    /// can restart and take the snapshot that allows compaction. It is capped at half of the free space at startup.
-    /// Default 0.
+    /// can restart and take the snapshot that allows compaction. The reserve is capped at half of the free space at
+    /// startup. Default 0.
     /// </summary>
     public long Reserve { get; init; }
 
-    /// <summary>False in tests that drive the syncer themselves, one step at a time.</summary>
+    /// <summary>False in tests that run the log's writes and syncs step by step, without a background thread.</summary>
     internal bool HasThread { get; init; } = true;
 
     internal void Validate()

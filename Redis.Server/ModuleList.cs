@@ -1,7 +1,7 @@
 namespace Redis.Server;
 
 /// <summary>
-/// The modules of this build. This list is the only code outside a module's folder that refers to the module.
+/// The modules (optional features) of this build. No other code outside a module's folder refers to that module.
 /// </summary>
 internal static class ModuleList
 {

@@ -5,9 +5,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Compares this node's wall clock with those of its peers, which they send with votes and append replies. So a leader
-/// knows before its first entry whether its clock is wrong. That matters because entry timestamps decide expiry on all
-/// nodes. The queries are thread-safe.
+/// Compares this node's wall clock with the clocks of its peers. The leader's clock stamps the log entries, and those
+/// timestamps decide expiry on all nodes, so a wrong clock must be detected. Peers send their time with votes and
+/// append replies, which lets a new leader check its clock before its first entry. The queries are thread-safe.
 /// </summary>
 /// <param name="wallClock">This node's wall clock, in milliseconds since the Unix epoch. It may jump.</param>
 /// <param name="monotonicClock">A monotonic clock, in milliseconds.</param>
@@ -20,7 +20,10 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     // A smaller change of a clock does not cause a new comparison.
     private const long MinChange = 1000;
 
-    /// <summary>Each peer's wall clock minus the monotonic clock. It changes only when a clock is set.</summary>
+    /// <summary>
+    /// Each peer's "epoch": its wall clock minus this node's monotonic clock. Both clocks advance together, so an epoch
+    /// changes only when the wall clock is set.
+    /// </summary>
     private readonly ConcurrentDictionary<int, long> _epochs = [];
     private volatile Comparison _comparison = new(ClusterConfiguration.Empty, 0, 0);
 
@@ -32,8 +35,8 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     {
         get
         {
-            long own = wallClock();
-            return own + Compare(own - monotonicClock()).Correction;
+            long now = wallClock();
+            return now + Compare(now - monotonicClock()).Correction;
         }
     }
 
@@ -45,8 +48,9 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     /// </summary>
     public long OffsetOf(int nodeId)
     {
-        long own = wallClock() - monotonicClock();
-        long error = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - own - Compare(own).Correction : 0;
+        long localEpoch = wallClock() - monotonicClock();
+        long error =
+            _epochs.TryGetValue(nodeId, out long epoch) ? epoch - localEpoch - Compare(localEpoch).Correction : 0;
         return Math.Abs(error) < Tolerance ? 0 : error;
     }
 
@@ -77,31 +81,34 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     internal int FindAccurateVoter(ClusterConfiguration members) =>
         _epochs.Keys.Order().FirstOrDefault(id => members.Find(id)?.CanLead() == true && OffsetOf(id) == 0);
 
-    private Comparison Compare(long own)
+    /// <summary>Returns the cached comparison, or a new one if this node's wall clock has been set since.</summary>
+    private Comparison Compare(long localEpoch)
     {
         Comparison last = _comparison;
-        return Math.Abs(own - last.Own) < MinChange || last.Members.Members.Count == 0
-            ? last : _comparison = Compare(last.Members, own);
+        return Math.Abs(localEpoch - last.Own) < MinChange || last.Members.Members.Count == 0
+            ? last : _comparison = Compare(last.Members, localEpoch);
     }
 
     /// <summary>
-    /// Finds the largest offset by which the clocks of a majority of the voters are all ahead of this node's clock, or
-    /// all behind it. This node, and voters without a sample, have the offset 0.
+    /// Computes the correction. If a majority of the voters is ahead of this node's clock, the correction is the
+    /// largest offset that all of that majority reach. The same applies, with a negative sign, if a majority is behind.
+    /// Otherwise the correction is 0. This node, and voters without a sample, have the offset 0.
     /// </summary>
-    private Comparison Compare(ClusterConfiguration members, long own)
+    private Comparison Compare(ClusterConfiguration members, long localEpoch)
     {
         long[] ahead =
-            [.. members.Members.Where(member => member.IsVoter).Select(member => AheadOf(member.Id, own)).Order()];
+            [.. members.Members.Where(member => member.IsVoter)
+                .Select(member => AheadOf(member.Id, localEpoch)).Order()];
         int majority = (ahead.Length / 2) + 1;
         long correction = ahead.Length == 0 ? 0
             : ahead[^majority] > 0 ? ahead[^majority]
             : Math.Min(ahead[majority - 1], 0);
-        return new Comparison(members, own, correction);
+        return new Comparison(members, localEpoch, correction);
     }
 
-    private long AheadOf(int nodeId, long own)
+    private long AheadOf(int nodeId, long localEpoch)
     {
-        long ahead = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - own : 0;
+        long ahead = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - localEpoch : 0;
         return Math.Abs(ahead) < Tolerance ? 0 : ahead;
     }
 

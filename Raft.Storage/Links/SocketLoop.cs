@@ -5,16 +5,19 @@ using System.Net.Sockets;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>Work that runs once at the end of a <see cref="SocketLoop"/> iteration, for all of its events.</summary>
+/// <summary>
+/// Work that runs once at the end of a <see cref="SocketLoop"/> iteration, on behalf of all events in that iteration.
+/// </summary>
 internal interface IDeferredWork
 {
     void RunDeferred();
 }
 
 /// <summary>
-/// The fast path for plain sockets on Linux: an epoll event loop on a dedicated thread. Each iteration reads all ready
-/// connections, and then runs the deferred work (replicating, flushing) once for all of them. The higher the load, the
-/// larger the batch. The runtime's sockets complete each read separately, and so offer no point at which to batch.
+/// The fast path for sockets without TLS on Linux: an epoll event loop on a dedicated thread. Each iteration reads all
+/// ready connections, and then runs the deferred work (replicating, flushing) once for all of them. The higher the
+/// load, the larger the batch. The runtime's sockets complete each read separately, and so offer no point at which to
+/// batch.
 /// </summary>
 /// <remarks>
 /// The loop's thread may run work of unknown cost inline (<see cref="BeginInlineWork"/>). If that takes too long, a new
@@ -52,6 +55,7 @@ public sealed class SocketLoop
     private long _iterations;
     private long _busyTicks;
     private long _batchStartedAt;
+    // The Stopwatch timestamp at which the running inline work began; 0 if there is none.
     private long _inlineSince;
     private int _eventCount;
     private int _nextEvent;
@@ -83,8 +87,9 @@ public sealed class SocketLoop
     private static SocketLoop[] Running => All.IsValueCreated ? All.Value : [];
 
     /// <summary>
-    /// Marks work that may take long, until the result is disposed. Meanwhile <see cref="ReplaceStalledThreads"/> may
-    /// give this thread's loop to a new thread. Has no effect on other threads.
+    /// Marks the start of inline work that may take long. Disposing the result marks the end. Meanwhile
+    /// <see cref="ReplaceStalledThreads"/> may give this thread's loop to a new thread. Has no effect if the calling
+    /// thread runs no loop.
     /// </summary>
     internal static InlineWorkScope BeginInlineWork()
     {
@@ -115,15 +120,16 @@ public sealed class SocketLoop
     internal static EpollTransport Register(Socket socket) => Next.Add(socket, onAccepted: null);
 
     /// <summary>
-    /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. If the callback
-    /// ran on another thread, the connection's first request could overtake an earlier one of another connection.
+    /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. On another
+    /// thread, the new connection's first request could overtake a request that arrived earlier on a different
+    /// connection.
     /// </summary>
     internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Add(socket, onAccepted);
 
     /// <summary>
     /// Defers work to the end of the current iteration. Returns false if this thread is in no iteration, or the batch
-    /// is already too old; the caller must then do the work now. Doing so also serves the earlier callers that deferred
-    /// the same work.
+    /// is already too old; the caller must then do the work now. That also covers earlier callers who deferred the same
+    /// work, so their delay stays bounded.
     /// </summary>
     internal static bool TryDefer(IDeferredWork work)
     {
@@ -167,7 +173,10 @@ public sealed class SocketLoop
         return loops;
     }
 
-    /// <summary>A key has the slot in its low half, and in its high half a generation that makes it unique.</summary>
+    /// <summary>
+    /// A socket's epoll key has the socket's index in <c>_slots</c> in its low 32 bits. Slots are reused, so the high
+    /// 32 bits hold a counter that makes the key unique.
+    /// </summary>
     private static int SlotOf(long key) => (int)key;
 
     private EpollTransport Add(Socket socket, Action<Transport>? onAccepted)
@@ -212,7 +221,10 @@ public sealed class SocketLoop
         }
     }
 
-    /// <summary>Returns false if another thread has taken over the loop; this one must not touch it again.</summary>
+    /// <summary>
+    /// Handles the remaining events and the deferred work. Returns false if another thread has taken over the loop; the
+    /// calling thread must not touch it again.
+    /// </summary>
     private bool TryFinishIteration()
     {
         while (_current == this && _nextEvent < _eventCount)

@@ -4,9 +4,13 @@ using System.Runtime.InteropServices;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>Identifies a proposal, so that its node recognizes the entry and the leader drops duplicates.</summary>
+/// <summary>
+/// Identifies a proposal, so that the proposing node recognizes the entry and the leader drops duplicates.
+/// </summary>
 /// <param name="Session">One run of the proposing node, from its start to its exit; 0 if the entry has no id.</param>
-/// <param name="Sequence">The proposal's number within the session; 0 if its node appended it as the leader.</param>
+/// <param name="Sequence">
+/// The proposal's number within the session; 0 if the proposing node was the leader and appended the entry directly.
+/// </param>
 [Experimental(LowLevelApi.Id)]
 public readonly record struct ProposalId(long Session, long Sequence);
 
@@ -25,7 +29,7 @@ public sealed class ProposalHeader(byte[] marker)
     /// <summary>The size of the header in bytes.</summary>
     public int Size { get; } = marker.Length + sizeof(long) + sizeof(long);
 
-    /// <summary>Creates a session id: the node id in its upper half, and a random number.</summary>
+    /// <summary>Creates a session id: the node id in the upper 32 bits, and a random number in the lower 32.</summary>
     internal static long NewSession(int nodeId) => ((long)nodeId << 32) | (uint)Platform.RandomInt32(0, int.MaxValue);
 
     /// <summary>The node that a session belongs to.</summary>

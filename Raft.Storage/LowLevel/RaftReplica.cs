@@ -23,7 +23,9 @@ namespace Raft.Storage.LowLevel;
 public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 {
     private static readonly TimeSpan ShortestTick = TimeSpan.FromMilliseconds(1);
+    // The longest tick interval while the log is quickly using up the free disk space.
     private static readonly TimeSpan FillingDiskTick = TimeSpan.FromMilliseconds(10);
+    // If other work occupies a socket thread for longer than this, a new thread takes over its sockets.
     private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
 
     private readonly ReplicaOptions _options;
@@ -82,7 +84,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Finds and repairs damage in the files.</summary>
     public DiskScrubber Scrubber { get; }
 
-    /// <summary>Compares the states of the members, and repairs this one.</summary>
+    /// <summary>Compares hashes of the members' states, and repairs this member if it has diverged.</summary>
     public abstract StateDigests Digests { get; }
 
     /// <summary>Tells whether the disks have space for more entries.</summary>
@@ -114,17 +116,20 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>How often proposals or reads have timed out.</summary>
     internal abstract long Timeouts { get; }
 
+    /// <summary>Lets the members take their snapshots one after the other; null if they need not take turns.</summary>
     internal SnapshotRotation? Rotation { get; }
 
     internal abstract RaftSteps Steps { get; }
 
     long IDriverOwner.AppliedIndex => Loop.AppliedIndex;
 
-    /// <summary>Takes over a data directory. It is closed by <see cref="Dispose"/>.</summary>
+    /// <summary>Takes ownership of the files in a data directory. They are closed by <see cref="Dispose"/>.</summary>
     public void Open(ReplicaFiles files) =>
         Files = Files is null ? files : throw new InvalidOperationException("The replica is open already.");
 
-    /// <summary>Starts the clock, which ticks until the replica stops. It also ticks outside a cluster.</summary>
+    /// <summary>
+    /// Starts the clock, which ticks until the replica stops. It ticks even while this node belongs to no cluster.
+    /// </summary>
     public void StartClock()
     {
         TimeProvider time = _options.TimeProvider;
@@ -132,7 +137,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             ? new RaftClock(() => UntilTick, Tick) : new TimerClock(time, () => UntilTick, Tick);
     }
 
-    /// <summary>Recovers the log, or creates it. The files must have an identity.</summary>
+    /// <summary>
+    /// Recovers the log, or creates it. The files must have an identity (a cluster id and a node id).
+    /// </summary>
     /// <exception cref="StorageException">The log is damaged, belongs to another node, or cannot be used.</exception>
     public RaftLog OpenLog()
     {
@@ -181,10 +188,12 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
     }
 
-    /// <summary>Runs an input to Raft as a step. Nothing happens unless the replica runs.</summary>
+    /// <summary>Runs an input to Raft as a step. Does nothing while Raft is not running.</summary>
     public void Step(Action<RaftServer> input) => Steps.Step(input);
 
-    /// <summary>Reads from Raft under its lock; returns <paramref name="otherwise"/> unless the replica runs.</summary>
+    /// <summary>
+    /// Reads from Raft under its lock; returns <paramref name="otherwise"/> while Raft is not running.
+    /// </summary>
     public T Read<T>(Func<RaftServer, T> read, T otherwise)
     {
         lock (Steps.Lock)
@@ -194,7 +203,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Like <see cref="Read{T}(Func{RaftServer, T}, T)"/>, with access to the log.</summary>
     public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise) => Steps.Read(read, otherwise);
 
-    /// <summary>The members as of an applied entry; empty unless the replica runs.</summary>
+    /// <summary>The members as of an applied entry; empty while Raft is not running.</summary>
     public ClusterConfiguration ConfigurationAt(long index)
     {
         lock (Steps.Lock)
@@ -202,7 +211,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>
-    /// Runs an action under the consensus lock, even if Raft has not started, and then sends the messages that the
+    /// Runs an action under the lock of the steps, even if Raft has not started, and then sends the messages that the
     /// action has queued. Use it to change the links to other members.
     /// </summary>
     public void Synchronize(Action action)
@@ -218,13 +227,15 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        // Do not run the apply loop inline here, because the connection is not read until this method returns. On a
-        // socket loop the apply loop is usually signalled later anyway, after all ready connections have been read.
+        // The connection is not read until this method returns, so do not run the apply loop on this thread here. An
+        // epoll thread (SocketLoop) usually signals the apply loop later anyway, after reading all ready connections.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
     }
 
-    /// <summary>Reports that a member's connection has ended. If it was the leader, an election begins early.</summary>
+    /// <summary>
+    /// Reports that a member's connection has ended. If that member was the leader, an election begins early.
+    /// </summary>
     public void Disconnected(int from)
     {
         Step(server =>
@@ -310,7 +321,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Called by the apply loop after a batch with entries.</summary>
     internal abstract void OnApplied();
 
-    /// <summary>Within a step: reports as lost the proposals that an installed snapshot may hold.</summary>
+    /// <summary>
+    /// Reports as lost (outcome unknown) the pending proposals that an installed snapshot may contain. Called within a
+    /// step.
+    /// </summary>
     internal abstract void FailProposalsInSnapshot(EntryId last, AppliedProposals applied);
 
     private protected abstract void StartDriver(Func<IRaftCallbacks, RaftServer> create);

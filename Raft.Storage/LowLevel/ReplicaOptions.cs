@@ -17,7 +17,10 @@ public sealed record ReplicaOptions
     /// </summary>
     public bool PoolsPayloads { get; init; }
 
-    /// <summary>Computes the digests that the members compare. Without it, this member is not compared.</summary>
+    /// <summary>
+    /// Computes hashes of the state, which the members compare to detect divergence. If null, this member takes no part
+    /// in the comparison.
+    /// </summary>
     public IDigestSource? DigestSource { get; init; }
 
     /// <summary>Adjusts the settings of the log when it is opened.</summary>
@@ -35,13 +38,13 @@ public sealed record ReplicaOptions
     /// <summary>Receives the replica's log messages.</summary>
     public ILogger Logger { get; init; } = NullLogger.Instance;
 
-    /// <summary>Logs single messages and steps. Default: off.</summary>
+    /// <summary>Logs each Raft message and step. Default: off.</summary>
     public RaftTracing Tracing { get; init; } = new(static () => RaftTrace.Off, NullLogger.Instance);
 
     /// <summary>
-    /// If set, members take snapshots one after the other, and this function maps the size of the latest snapshot to
-    /// the growth of the log, in bytes, after which the next is due. This suits a state machine that answers nothing
-    /// while it is saved.
+    /// Given the size of the latest snapshot, returns by how many bytes the log may grow before the next snapshot is
+    /// due. If this function is set, the members also take their snapshots one after the other. That suits a state
+    /// machine that cannot serve requests while it is being saved.
     /// </summary>
     internal Func<long, long>? SnapshotInterval { get; init; }
 

@@ -12,15 +12,17 @@ public sealed class StallTimer(TimeProvider time)
     // Large items get extra time, assuming a transfer rate of about 1 MB/s.
     private const int BytesPerMillisecond = 1024;
 
-    // A gap between two ticks counts for at most 1/MinTicks of the timeout. A longer gap means that this process was
-    // paused, and the replies are probably waiting in its sockets.
+    // A long gap between two ticks means that this process was paused, and the replies are probably waiting in its
+    // sockets. A gap therefore counts for at most 1/MinTicks of the timeout.
     private const int MinTicks = 4;
 
-    // The newest item at each sample since the queue last advanced.
+    // One element for each sample that saw new items: the value of _elapsed then, and the newest item's number. Cleared
+    // whenever an item completes, which restarts all timeouts.
     private readonly Queue<(double SeenAt, long Item)> _samples = new();
     private long _completed;
     private long _newest;
     private long _sampledAt;
+    // A clock in milliseconds that leaves out pauses.
     private double _elapsed;
 
     /// <summary>Milliseconds that an item of this size may wait.</summary>
@@ -61,5 +63,6 @@ public sealed class StallTimer(TimeProvider time)
     /// <param name="wait">A number that identifies the pending operation; 0 if there is none.</param>
     /// <param name="timeout">How long the operation may take.</param>
     public bool HasExpired(long wait, TimeSpan timeout) =>
+        // Treat the operation as item number `wait` of a queue in which all earlier items have completed.
         Sample(Math.Max(wait - 1, 0), wait, timeout) == wait && wait > 0;
 }

@@ -1,9 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Sends one <see cref="MembershipRequest"/> to the leader, which it finds by following redirects. Requests are
-/// idempotent, so the request is repeated, also across a change of leader, until it is settled: it has succeeded or is
-/// refused for good.
+/// Sends one <see cref="MembershipRequest"/> to the leader, which it finds by following redirects. The request is
+/// idempotent, so it is repeated, even across a change of leader, until it is settled. A request is settled when it has
+/// succeeded or has been refused permanently.
 /// </summary>
 internal sealed class MembershipClient(MembershipContext context, MembershipRequest request)
 {
@@ -35,8 +35,8 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
     /// <param name="stopRetrying">Prevents further attempts, but lets the current attempt finish.</param>
     /// <param name="cancellation">Prevents further attempts, and aborts the current attempt.</param>
     /// <returns>
-    /// The reply that settles the request, and its sender. Otherwise the status is Retry if any node may serve a later
-    /// attempt, and Denied if none will.
+    /// The reply that settles the request, and its sender. If no reply settles it, the status is Retry if a later
+    /// attempt may succeed, and Denied if no address will serve this sender (a wrong password or an unknown host).
     /// </returns>
     public async Task<(string From, MembershipReply Reply)> SendAsync(
         IReadOnlyList<string> addresses, CancellationToken stopRetrying, CancellationToken cancellation)
@@ -65,6 +65,7 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
             if (IsSettled(reply))
                 return (address, reply);
 
+            // Keep the latest reply, but never replace a temporary failure with another kind.
             if (IsTransient(reply) || !IsTransient(result.Reply))
                 result = (address, reply);
         }

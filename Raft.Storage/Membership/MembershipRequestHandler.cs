@@ -17,6 +17,7 @@ internal sealed class MembershipRequestHandler(
 {
     private const string IdUsed = "node id has already been used in this cluster";
 
+    // A check returns an objection (the reason to refuse the request), or null if the change may proceed.
     private static readonly Task<string?> NoObjection = Task.FromResult<string?>(null);
     private static readonly MembershipReply NoLeader =
         new(MembershipStatus.Retry, "no leader is known") { Cause = ProposeResult.NotLeader };
@@ -74,6 +75,7 @@ internal sealed class MembershipRequestHandler(
 
     private static MembershipReply Refused(string reason) => new(MembershipStatus.Refused, reason);
 
+    /// <summary>The requested node id or, if the request has 0, the next unused id.</summary>
     private static int IdFor(RaftServer server, MembershipRequest request) =>
         request.NodeId > 0 ? request.NodeId : server.Configuration.UsedIds[^1] + 1;
 
@@ -131,8 +133,8 @@ internal sealed class MembershipRequestHandler(
     }
 
     /// <summary>
-    /// Admits a node. If an operator has registered a member at the node's address, or at another name for that
-    /// address, the node gets that member's id.
+    /// Admits a node. An operator may have registered a member in advance, at the node's address or at another name for
+    /// that address. The node then gets that member's id.
     /// </summary>
     private void Join(MembershipRequest request, Action<MembershipReply> reply)
     {
@@ -146,6 +148,7 @@ internal sealed class MembershipRequestHandler(
 
         async Task<string?> CheckAsync()
         {
+            // The instance is a random id of the joining process. Without it, the address cannot be verified.
             if (request.Instance is not { } instance)
                 return null;
 
@@ -176,7 +179,7 @@ internal sealed class MembershipRequestHandler(
             Member? existing = server.Configuration.Members
                 .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId)
                     && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
-                .MinBy(member => member.Role != MemberRole.Learner);
+                .MinBy(member => member.Role != MemberRole.Learner); // prefer a learner
             id = existing?.Id ?? IdFor(server, request);
 
             // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
@@ -187,9 +190,9 @@ internal sealed class MembershipRequestHandler(
     }
 
     /// <summary>
-    /// Whether a joining node may take a member's id, because an operator registered it or the node lost the reply to
-    /// an earlier request. This is safe only for a non-voter: it has cast no vote and counted toward no commit, so an
-    /// empty disk loses nothing.
+    /// Whether a joining node may take an existing member's id. That is needed if an operator registered the member in
+    /// advance, or if the node lost the reply to an earlier join. It is safe only for a non-voter, which has cast no
+    /// vote and counted toward no commit, so an empty disk loses nothing.
     /// </summary>
     private bool IsIdClaimable(Member member) => !member.IsVoter && !context.Mesh.IsConnected(member.Id);
 

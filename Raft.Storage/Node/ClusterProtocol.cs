@@ -4,29 +4,34 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Decides which protocol versions (<see cref="NodeCodec.Version"/>) may take part in the cluster. A node of an older
-/// release would pass entry headers that it does not know to its state machine, and diverge without noticing.
+/// Decides which protocol version (<see cref="NodeCodec.Version"/>) a node must speak to take part in the cluster. A
+/// node of an older release does not know newer entry headers. It would pass them to its state machine as data, and
+/// diverge without noticing.
 /// </summary>
 /// <remarks>
 /// Once the leader is connected to all members and each speaks the current version, the leader makes that version the
-/// required one and notifies the members. Every node stores the required version in its metadata file, which older
-/// releases then refuse to open, and rejects connections of older peers. New entry formats are proposed only after
-/// that. Methods are called under the consensus lock; properties may be read by any thread.
+/// required one and notifies the members. Every node stores the required version in its metadata file, and from then on
+/// rejects connections of older peers. Older releases refuse to open that file. New entry formats are proposed only
+/// after that. Methods are called under the consensus lock; properties may be read by any thread.
 /// </remarks>
 /// <param name="offered">The version that this node is configured to speak.</param>
 /// <param name="network">Reaches the other members.</param>
 /// <param name="logger">Reports the upgrade.</param>
 internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger logger)
 {
+    // For each member, the connection on which the required version was last sent.
     private readonly Dictionary<int, IFrameQueue> _notified = [];
     private ReplicaFiles? _files;
-    private volatile int _required;
+    private volatile int _required; // 0 until the cluster's first upgrade
 
     /// <summary>The version that this node speaks, and the oldest that it accepts from a peer.</summary>
     public ProtocolRange Range => new(
         Math.Max(_required, offered), Math.Max(_required, Math.Min(offered, NodeCodec.HeadersVersion)));
 
-    /// <summary>Whether all members understand escaped payloads (<see cref="TokenEntry.Escape"/>).</summary>
+    /// <summary>
+    /// Whether all members understand escaped payloads. A payload is escaped if its first bytes could be mistaken for
+    /// an entry header (<see cref="TokenEntry.Escape"/>).
+    /// </summary>
     public bool AllowsEscapes => _required >= NodeCodec.EscapesVersion;
 
     /// <summary>Loads the required version.</summary>
@@ -46,6 +51,7 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
 
     /// <summary>Whether this node, or a member that it is connected to, is known to prevent the upgrade.</summary>
     public bool IsUpgradeBlocked(ClusterConfiguration members) => Range.Announced < NodeCodec.Version
+        // ProtocolOf is 0 for a member that is not connected.
         || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and < NodeCodec.Version);
 
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>

@@ -1,7 +1,8 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The deadline of an administrative call. Expiry is reported as false; cancellation by the caller throws.
+/// The deadline of an administrative call, shared by all its attempts. The methods return false when the deadline
+/// passes, and throw if the caller cancels.
 /// </summary>
 internal sealed class Deadline : IDisposable
 {

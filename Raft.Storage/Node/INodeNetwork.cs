@@ -3,7 +3,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// The connections of a <see cref="NodeMember"/>, real or simulated. Called under the consensus lock.
+/// The connections from a Raft node (<see cref="NodeMember"/>) to its peers, over real sockets or a simulated network.
+/// Called under the lock that guards the Raft state.
 /// </summary>
 internal interface INodeNetwork : IPeerLinks, IDisposable
 {
@@ -12,7 +13,7 @@ internal interface INodeNetwork : IPeerLinks, IDisposable
 
     /// <summary>Records an inbound connection from an admitted peer.</summary>
     /// <param name="nodeId">The peer.</param>
-    /// <param name="back">The send queue of that connection.</param>
+    /// <param name="back">The queue for sending back to the peer on that connection.</param>
     void AddInbound(int nodeId, SendQueue back);
 
     /// <summary>Records the end of an inbound connection.</summary>

@@ -7,6 +7,7 @@ internal sealed class LeadershipSignal : IDisposable
 {
     private readonly Lock _lock = new();
     private TaskCompletionSource<RaftLeadership> _next = New();
+    // Cancelled when the current leadership ends; null while this node does not lead.
     private CancellationTokenSource? _end;
     private long _term;
 
@@ -49,5 +50,6 @@ internal sealed class LeadershipSignal : IDisposable
     /// <summary>Ends the leadership, because the node has stopped.</summary>
     public void Dispose() => Update(0);
 
-    private static TaskCompletionSource<RaftLeadership> New() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private static TaskCompletionSource<RaftLeadership> New() =>
+        new(TaskCreationOptions.RunContinuationsAsynchronously);
 }

@@ -6,12 +6,15 @@ namespace Raft.Storage;
 internal static class NodeGate
 {
     /// <summary>
-    /// The error with which this node refuses a peer that expected another node id here, or that has this node's own
-    /// id. Peers parse this text, so it must not change.
+    /// The error for a peer that expected a different node at this address, or whose id equals this node's id.
+    /// <paramref name="nodeId"/> is this node's id. Peers parse this text, so it must not change.
     /// </summary>
     public static string WrongNodeError(int nodeId) => $"node {nodeId} is there";
 
-    /// <summary>Decides whether a peer may keep its connection.</summary>
+    /// <summary>
+    /// Decides whether a peer may keep its connection, given its first message. <paramref name="member"/> is this node.
+    /// The peer reports the refusal texts, so "it" in them means this node.
+    /// </summary>
     public static NodeAnswer Admit(in Greeting greeting, NodeMember member)
     {
         (string clusterId, int nodeId) = member.Identity;
@@ -25,6 +28,8 @@ internal static class NodeGate
         if (nodeId != greeting.To || nodeId == from)
             return new NodeAnswer(NodeReply.Refused, WrongNodeError(nodeId));
 
+        // A peer whose removal is committed is told so. Any other peer is accepted, and gets this node's protocol
+        // version.
         return member.Inspect(server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), false)
             ? new NodeAnswer(NodeReply.Removed)
             : new NodeAnswer(NodeReply.Done, Number: member.Protocol.Announced);

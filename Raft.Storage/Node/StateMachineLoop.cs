@@ -4,7 +4,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// An item for a <see cref="StateMachineLoop{TResult}"/>: an entry with its request, a read or an action.
+/// An item in the queue of a <see cref="StateMachineLoop{TResult}"/>. It is one of three things: a committed entry,
+/// with the request that proposed it if that was made on this node; a read, whose entry has index 0; or an action.
 /// </summary>
 internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, Request? Request, Action? Action = null)
 {
@@ -18,7 +19,9 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 {
     private readonly IStateMachine<TResult> _machine;
+    // The results of entries that have an idempotency token, so that a retry gets the first result.
     private readonly TokenResults<TResult> _results;
+    // Null unless the state machine keeps its state in a database of its own.
     private readonly DurableState<TResult>? _durable;
     private readonly Watchers<TResult> _watchers;
     private readonly HashSet<long> _skippedEntries;
@@ -80,7 +83,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
         else if (work.Entry.Index == 0 && IsDiverged)
         {
-            work.Request!.Lose();
+            work.Request!.Lose(); // this node's state differs from the majority's, so it serves no reads
         }
         else if (work.Entry.Index == 0)
         {
@@ -119,6 +122,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         _durable?.Dispose();
     }
 
+    /// <summary>Stops the loop, and completes all unfinished requests as lost (outcome unknown).</summary>
     private void FailUnfinished()
     {
         _isStopped = true;
@@ -127,7 +131,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
     /// <summary>
     /// Waits for the thread to end. If the thread hangs in Apply or in a read function, it is abandoned. That is safe
-    /// because it touches no file once it returns.
+    /// because the thread touches no file after that call returns.
     /// </summary>
     private void JoinUnlessStuck()
     {
@@ -188,10 +192,15 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         SetApplied(entry.Id, entry.Time);
     }
 
+    /// <summary>
+    /// Passes an entry to the state machine. If the state machine throws an exception that it declares to be a refusal
+    /// of the command, only the request fails. Any other exception stops the node.
+    /// </summary>
     private void ApplyByMachine(in LogEntry entry, Request<TResult>? waiter)
     {
         TResult? result;
         bool hasToken = TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload);
+        // A retry of an entry that was already applied gets the stored result.
         if (hasToken && _results.TryFind(token, entry.Time, out result))
         {
             SetApplied(entry.Id, entry.Time);

@@ -3,8 +3,8 @@ using System.Diagnostics.CodeAnalysis;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A <see cref="TaskCompletionSource"/> whose continuations never run on the thread that completes it, which may hold a
-/// lock. They run on the thread pool, or where the simulator schedules them.
+/// A <see cref="TaskCompletionSource"/> whose continuations never run on the completing thread, because that thread may
+/// hold a lock. They run on the thread pool or, in a simulation test, on the simulator's scheduler.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public sealed class Completion() : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)

@@ -1,8 +1,8 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Calls the tick on a dedicated thread, so that a starved thread pool cannot delay it. Each tick also wakes only one
-/// thread, whereas a <see cref="Timer"/> wakes several.
+/// Drives Raft's timeouts by calling a tick callback periodically. It uses a dedicated thread, so that a starved thread
+/// pool cannot delay a tick. Each tick also wakes only one thread, whereas a <see cref="Timer"/> wakes several.
 /// </summary>
 internal sealed class RaftClock : INodeClock
 {

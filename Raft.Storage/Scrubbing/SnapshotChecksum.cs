@@ -1,13 +1,15 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The length and CRC-32C that a snapshot file had when it was stored. They are kept in memory, so that the file can be
-/// checked in slices and without knowledge of its format. A new file gets a new instance.
+/// The length and CRC-32C that a snapshot file had when it was stored. They are kept in memory to detect later damage
+/// on disk. The file can then be verified a slice at a time, without knowledge of its format. A new file gets a new
+/// instance.
 /// </summary>
 internal sealed class SnapshotChecksum(string path, long length, uint crc)
 {
     private const string Mismatch = "its content is not what was written";
 
+    // The length and the CRC of the prefix of the file that ReadChunk has read so far.
     private long _sentBytes;
     private uint _sentCrc;
 
@@ -48,6 +50,7 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         if (offset <= _sentBytes && _sentBytes < end)
             (_sentCrc, _sentBytes) = (Crc32C.Append(_sentCrc, buffer[(int)(_sentBytes - offset)..count]), end);
 
+        // The file is damaged if it is too long, ends too early, or has been read in full and has the wrong CRC.
         if (end > length || end < Math.Min(offset + buffer.Length, length) || (_sentBytes == length && _sentCrc != crc))
             Damage ??= new FileDamage(path, Mismatch);
 
@@ -57,13 +60,16 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         return count;
     }
 
-    /// <summary>Checks the file, and yields the bytes read after each slice. It ends if the file is replaced.</summary>
+    /// <summary>
+    /// Verifies the file slice by slice, and yields the number of bytes read for each slice. Stops early if the file is
+    /// replaced.
+    /// </summary>
     public IEnumerable<long> Scrub(SnapshotStore store, IDisk disk, byte[] buffer)
     {
-        // Evict in large ranges: the page cache holds groups of pages, and drops only groups that lie entirely within
-        // the range.
+        // The file is evicted from the page cache, so that the reads reach the disk. The ranges must be large: the
+        // cache holds groups of pages, and drops only groups that lie entirely within the range.
         const long evictionBytes = 16 * DiskScrubber.SliceBytes;
-        (long offset, uint found) = (0, 0);
+        (long offset, uint actualCrc) = (0, 0);
         while (offset < length && Damage is null && store.Checksum == this)
         {
             long start = offset;
@@ -88,10 +94,10 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
                 if ((count = file.Read(buffer, offset)) == 0)
                     return Mismatch;
 
-                found = Crc32C.Append(found, buffer.AsSpan(0, count));
+                actualCrc = Crc32C.Append(actualCrc, buffer.AsSpan(0, count));
             }
 
-            return offset >= length && found != crc ? Mismatch : null;
+            return offset >= length && actualCrc != crc ? Mismatch : null;
         }
     }
 }

@@ -35,6 +35,7 @@ internal sealed class IdleCompaction : IDisposable
     private TimeSpan _processorTime;
     private TimeSpan _checkedAt;
     private int _idleCount;
+    // The heap's total of allocated bytes at the last compaction, and at the last background collection.
     private long _compactedAt;
     private long _collectedAt;
     private double _secondsPerByte = InitialSecondsPerByte;
@@ -70,8 +71,8 @@ internal sealed class IdleCompaction : IDisposable
     }
 
     /// <summary>
-    /// A background collection is usually enough. Compaction follows only if it would release a quarter of the heap
-    /// with a short pause.
+    /// Starts a background collection, which is usually enough. A later check compacts the heap, but only if that would
+    /// release a quarter of it and the predicted pause is short.
     /// </summary>
     private void ReleaseMemory()
     {

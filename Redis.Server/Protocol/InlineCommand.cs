@@ -1,8 +1,8 @@
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// Splits a typed line into words as Redis's sdssplitargs does: spaces, "double quotes with \xHH escapes", 'single
-/// quotes'.
+/// Splits an inline command (a line of text, as typed into telnet) into words, as Redis's sdssplitargs does. Spaces
+/// separate the words. A word may be in "double quotes", with escapes such as \xHH, or in 'single quotes'.
 /// </summary>
 internal static class InlineCommand
 {
@@ -98,6 +98,7 @@ internal static class InlineCommand
         return false;
     }
 
+    /// <summary>Skips the closing quote, and returns whether a space or the end of the line follows it.</summary>
     private static bool EndsWord(ReadOnlySpan<byte> line, ref int i)
     {
         i++;

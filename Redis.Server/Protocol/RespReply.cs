@@ -11,7 +11,8 @@ internal sealed record RespReply(string Text, IReadOnlyList<RespReply> Items, bo
         IsError && Text.StartsWith("MOVED ", StringComparison.Ordinal) ? Text.Split(' ')[^1] : null;
 
     /// <summary>
-    /// Whether the node is not a ready leader. The request had no effect and can be retried elsewhere.
+    /// Whether this is an error from a node that is not the leader, or is not ready yet. The request had no effect and
+    /// can be retried elsewhere.
     /// </summary>
     public bool IsFromNonLeader => IsError && (Text == "ERR not leader"
         || Text.Split(' ')[0] is "MOVED" or "CLUSTERDOWN" or "TRYAGAIN" or "LOADING" or "NOTLEADER");

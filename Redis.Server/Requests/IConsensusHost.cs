@@ -2,7 +2,10 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>What <see cref="Consensus"/> and its parts need of the node.</summary>
+/// <summary>
+/// The state and callbacks that <see cref="Consensus"/>, the server's interface to Raft, needs from the node that hosts
+/// it.
+/// </summary>
 internal interface IConsensusHost
 {
     /// <inheritdoc cref="GroupUpgrade.AppliedVersion"/>
@@ -12,7 +15,8 @@ internal interface IConsensusHost
     DiskBudget Disk { get; }
 
     /// <summary>
-    /// Whether the group version supports proposal ids (<see cref="ProposalIdPayload"/>). Thread-safe.
+    /// Whether all members understand proposal ids (<see cref="ProposalIdPayload"/>), by which a node recognizes the
+    /// entries that it has proposed. Thread-safe.
     /// </summary>
     bool SupportsProposalIds { get; }
 

@@ -4,14 +4,17 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Removes waiters whose clients are gone. A waiter is a blocked command, such as BLPOP, in the replicated state.
-/// Without a client it would pop the next element, and the element would be lost. Any proposal can fail, so the removal
-/// is proposed again for as long as the waiter exists. Apply thread only, except for <see cref="OnTick"/>.
+/// Removes waiters whose clients are gone. A waiter is a blocked command, such as BLPOP, in the replicated state. A
+/// waiter without a client (an orphan) would pop the next element, and the element would be lost. A removal is a log
+/// entry, and proposing it can fail, so it is proposed again for as long as the waiter exists. Apply thread only,
+/// except for <see cref="OnTick"/>.
 /// </summary>
 /// <remarks>
 /// Each node removes the waiters of its own clients, including waiters from before its last restart. An election
-/// suspends waiters (<see cref="BlockingCommands.BeginTerm"/>) until their node confirms that their clients are still
-/// connected. The leader removes the waiters of nodes that do not answer.
+/// suspends all waiters (<see cref="BlockingCommands.BeginTerm"/>), so that they pop nothing. Each node then removes
+/// its orphans and proposes a confirmation (<see cref="SessionEndedPayload"/>). The confirmation resumes the waiters of
+/// the node's current session (this run of its process), and removes the waiters of its earlier sessions. The leader
+/// removes the waiters of nodes that do not answer.
 /// </remarks>
 internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus consensus, NodeIdentity self,
     CommandContext context, RaftSection options, TimeProvider time) : IWaiterReconciler
@@ -20,8 +23,11 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private const int Interval = 500;
 
     private readonly HashSet<EntryPosition> _beingRemoved = [];
+    // Measures how long the leader has been unreachable.
     private readonly StallTimer _cutOff = new(time);
+    // Measures how long the first waiter whose timeout has passed has stayed blocked.
     private readonly StallTimer _overdue = new(time);
+    // When each waiter of this node's clients times out, by the monotonic clock.
     private Dictionary<EntryPosition, long> _dueAt = [];
     private bool _isConfirming;
     private bool _hasSuspendedOrphans;
@@ -35,6 +41,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
     {
+        // The first argument is 1 while there is something to time (no leader is reachable), and otherwise 0.
         bool isCutOff = _cutOff.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = time.Milliseconds();
         if ((now < _nextCheck && !isCutOff) || Blocked.Count == 0)
@@ -84,7 +91,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         if (session == 0)
             return;
 
-        // A waiter without a proposal id belongs to the leader that appended it.
+        // A waiter's IncarnationId is the session that proposed it, or 0 if unknown. With 0, the waiter belongs to the
+        // leader of the term in which it was appended.
         long ownTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
         bool needsConfirmation = false;
         _hasSuspendedOrphans = false;
@@ -92,7 +100,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         {
             if (waiter.IncarnationId != session && (waiter.IncarnationId != 0 || waiter.Id.Term != ownTerm))
             {
-                needsConfirmation |= waiter.Node == self.NodeId; // the confirmation removes those of earlier sessions
+                // The waiter is not from this session. If it is from an earlier run of this node, the confirmation
+                // removes it.
+                needsConfirmation |= waiter.Node == self.NodeId;
             }
             else if (Requests.ReasonToRemove(waiter.Id) is { } reason)
             {
@@ -105,6 +115,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
             }
         }
 
+        // Confirm only after the suspended orphans are removed, because the confirmation would resume them too.
         if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
             _isConfirming = consensus.ProposeQueued(SessionEndedPayload.Build(self.NodeId, session), OnConfirmed);
     }
@@ -117,9 +128,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     }
 
     /// <summary>
-    /// Only a log entry can end a blocked command, so without a working leader clients would wait forever. A client
-    /// gets an error instead, and can try another node, if this node has had no leader for raft.proxy-response-timeout,
-    /// or if the command's own timeout is overdue by that long.
+    /// Only a log entry can end a blocked command, so without a working leader clients would wait forever. This method
+    /// sends them an error in two cases: this node has had no leader for raft.proxy-response-timeout, or the command's
+    /// own timeout passed that long ago. The client can then try another node.
     /// </summary>
     private void AbandonStalledWaits(bool isCutOff)
     {

@@ -20,8 +20,8 @@ internal sealed class SnapshotSink : ISnapshotSink
     public SnapshotSink(long capacity = 8 << 20) => _capacity = capacity;
 
     /// <summary>
-    /// Whether the serializer should pause. Even then it may add values, which must be saved before a write changes
-    /// them.
+    /// Whether the serializer should pause. The limit is soft: a value that a write command is about to change must be
+    /// added at once, even if the queue is full.
     /// </summary>
     public bool IsFull
     {

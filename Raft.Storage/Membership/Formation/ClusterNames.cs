@@ -4,8 +4,8 @@ namespace Raft.Storage.LowLevel;
 internal static class ClusterNames
 {
     /// <summary>
-    /// The error with which the leader refuses a joining node. Peers parse its first three words, so they must not
-    /// change.
+    /// The error with which the leader refuses a joining node. Peers parse the prefix "cluster name differs", so it
+    /// must not change.
     /// </summary>
     public static string Mismatch(SettingNames terms, string clusterName, string joinerName) =>
         $"cluster name differs: {terms.ClusterName} is {Quote(clusterName)} in the cluster, "

@@ -15,6 +15,7 @@ internal sealed record Caller(string? Name, AclRights Rights, CommandContext Con
     public bool CanReadAnyKey(Command command, CommandArgs args) =>
         Rights.AllowsReadingAnyKey(command, args, Context.Version);
 
+    /// <summary>Returns the error reply if the user may not run this command from a script; otherwise null.</summary>
     public string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? observer)
     {
         AclDenial denial = Rights.Check(command, args, Context.Version);
@@ -28,8 +29,8 @@ internal sealed record Caller(string? Name, AclRights Rights, CommandContext Con
 
 /// <summary>
 /// Parses and caches the caller permissions embedded in log entries. Scripts and SORT check permissions while they are
-/// applied. Embedding the permissions gives every node the same result, even if each has its own aclfile. Used only by
-/// the apply thread.
+/// applied, and every node must reach the same result, even if each has a different aclfile. The entry therefore
+/// carries the caller's permissions. Used only by the apply thread.
 /// </summary>
 internal sealed class CallerCache(CommandContext context)
 {

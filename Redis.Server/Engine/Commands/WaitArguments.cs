@@ -11,9 +11,9 @@ internal readonly record struct WaitArguments(bool IsAof, long Local, long Repli
     /// Parses the arguments. On invalid input, writes an error reply and returns false. <paramref name="now"/> is the
     /// current time in milliseconds, used to reject a deadline that would overflow.
     /// </summary>
-    public static bool TryParse(CommandArgs args, long now, RespWriter reply, out WaitArguments wanted)
+    public static bool TryParse(CommandArgs args, long now, RespWriter reply, out WaitArguments parsed)
     {
-        wanted = default;
+        parsed = default;
         long local = 0;
         bool isAof = args.Count == 4;
         if (isAof && (!Numbers.TryParseInteger(args[1], out local) || local is < 0 or > 1))
@@ -21,7 +21,7 @@ internal readonly record struct WaitArguments(bool IsAof, long Local, long Repli
             reply.Error(Numbers.TryParseInteger(args[1], out _)
                 ? "ERR value is out of range, value must between 0 and 1"u8 : Errors.NotInteger);
         }
-        else if (!Numbers.TryParseInteger(args[^2], out long others) || (isAof && others < 0))
+        else if (!Numbers.TryParseInteger(args[^2], out long replicas) || (isAof && replicas < 0))
         {
             reply.Error(isAof ? Errors.NotPositive : Errors.NotInteger);
         }
@@ -39,15 +39,18 @@ internal readonly record struct WaitArguments(bool IsAof, long Local, long Repli
         }
         else
         {
-            wanted = new WaitArguments(isAof, local, others, timeout);
+            parsed = new WaitArguments(isAof, local, replicas, timeout);
             return true;
         }
 
         return false;
     }
 
-    /// <summary>Replies with the number of nodes that have persisted the writes.</summary>
-    public void Reply(RespWriter reply, bool isLocal, int others)
+    /// <summary>
+    /// Replies with the number of replicas that have persisted the writes. For WAITAOF, that number is preceded by
+    /// <paramref name="isLocal"/>: whether the local node has persisted them.
+    /// </summary>
+    public void Reply(RespWriter reply, bool isLocal, int replicas)
     {
         if (IsAof)
         {
@@ -55,6 +58,6 @@ internal readonly record struct WaitArguments(bool IsAof, long Local, long Repli
             reply.Integer(isLocal);
         }
 
-        reply.Integer(others);
+        reply.Integer(replicas);
     }
 }

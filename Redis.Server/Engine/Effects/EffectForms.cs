@@ -2,7 +2,11 @@ using System.Collections.Frozen;
 
 namespace Redis.Server.Engine;
 
-/// <summary>The form in which <see cref="EffectRecorder"/> replicates a command.</summary>
+/// <summary>
+/// How <see cref="EffectRecorder"/> rewrites a command for an external Redis replica or another shard group. The
+/// rewritten command must have the same result on any Redis 7.0 or later, so it contains no random choice, blocking or
+/// relative time.
+/// </summary>
 internal enum EffectForm
 {
     /// <summary>
@@ -14,7 +18,7 @@ internal enum EffectForm
     /// <summary>Verbatim, if it changed a key.</summary>
     Verbatim,
 
-    /// <summary>Verbatim, always: its change is not visible in the keyspace.</summary>
+    /// <summary>Verbatim, even if no key was reported as changed, as with PUBLISH or FUNCTION LOAD.</summary>
     AlwaysVerbatim,
 
     /// <summary>SET with the resulting value.</summary>
@@ -41,7 +45,7 @@ internal enum EffectForm
     /// <summary>SREM of the members that were popped.</summary>
     PoppedMembers,
 
-    /// <summary>HDEL of the deleted fields, and the expiries of the others.</summary>
+    /// <summary>HDEL of the deleted fields, and the expiry times of the remaining fields.</summary>
     FieldExpiries,
 
     /// <summary>HSET of the fields that were set, or HDEL.</summary>
@@ -153,8 +157,8 @@ internal static class EffectForms
         ["function|restore"] = EffectForm.AlwaysVerbatim,
     }.ToFrozenDictionary();
 
-    // These override Forms from GroupVersion.RedisTieOrder on. The replication stream must be identical on all nodes,
-    // so they apply only once every member knows them.
+    // The replication stream must be identical on all nodes. These forms therefore override Forms only once the group
+    // version (the feature level that all members support) has reached GroupVersion.RedisTieOrder.
     private static readonly FrozenDictionary<string, EffectForm> LaterForms = new Dictionary<string, EffectForm>
     {
         ["sort"] = EffectForm.Stored,

@@ -1,21 +1,24 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Builds the commands that replicate stream state which Redis 7.0 lacks: the idempotency ids of producers (XADD IDMP,
-/// XCFGSET) and released entries (XNACK). Each command is wrapped in a script, so that an older replica ignores the
-/// unknown command instead of logging an error.
+/// Builds the commands that send newer kinds of stream state to an external Redis replica. Redis 7.0 lacks two kinds:
+/// the idempotency ids of producers (XADD IDMP, XCFGSET), and released entries (pending entries that XNACK has left
+/// without a consumer). Each command is wrapped in a script, so that an older replica ignores the unknown command
+/// instead of logging an error.
 /// </summary>
 internal static class StreamStateCommands
 {
     private const int IdsPerCommand = 500;
 
-    // XCFGSET with unchanged limits keeps the recorded ids.
+    // ARGV holds the two limits, and then triples of producer, idempotency id and entry id. The script may run several
+    // times for one stream, because XCFGSET with unchanged limits keeps the recorded ids.
     private static ReadOnlySpan<byte> ProducersScript =>
         "redis.pcall('XCFGSET',KEYS[1],'IDMP-DURATION',ARGV[1],'IDMP-MAXSIZE',ARGV[2]) "u8
         + "for i=3,#ARGV,3 do redis.pcall('XIDMPRECORD',KEYS[1],ARGV[i],ARGV[i+1],ARGV[i+2]) end"u8;
 
     // The RDB format of Redis 7.0 needs an owner for each pending entry, so released entries are sent with a
-    // placeholder consumer whose name is empty. If XNACK succeeds and ARGV[2] is 1, the script deletes the placeholder.
+    // placeholder consumer whose name is empty. ARGV holds the group, a flag and the entry ids. If XNACK succeeds and
+    // the flag is 1, the script deletes the placeholder.
     private static ReadOnlySpan<byte> ReleasedScript =>
         "local n=redis.pcall('XNACK',KEYS[1],ARGV[1],'FAIL','IDS',#ARGV-2,unpack(ARGV,3)) "u8
         + "if type(n)=='number' and ARGV[2]=='1' then redis.pcall('XGROUP','DELCONSUMER',KEYS[1],ARGV[1],'') end"u8;
@@ -50,6 +53,7 @@ internal static class StreamStateCommands
     {
         Begin(commands, ReleasedScript, key, 2 + ids.Length);
         commands.BulkString(group.Name);
+        // Delete the placeholder after the last batch, unless the group has a real consumer with an empty name.
         commands.BulkInteger(isLast && group.FindConsumer(default) is null ? 1 : 0);
         foreach (StreamId id in ids)
             commands.StreamId(id);

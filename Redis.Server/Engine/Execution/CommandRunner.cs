@@ -4,7 +4,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The entry point of the engine: applies log entries to the replicated state, and runs reads, which have the same
-/// payload format as entries. The reply is left in <see cref="CommandContext.Reply"/>. Not thread-safe.
+/// payload format as entries. Call <see cref="Prepare"/> with a payload, and then <see cref="Apply"/> or
+/// <see cref="Read"/>. The reply is left in <see cref="CommandContext.Reply"/>. Not thread-safe.
 /// </summary>
 /// <param name="context">The state; see <see cref="EngineState"/>.</param>
 /// <param name="meter">Measures commands.</param>
@@ -21,19 +22,22 @@ internal sealed class CommandRunner(
     private readonly Channels _channels = context.Channels;
     private readonly Invalidations _invalidations = context.Invalidations;
     private readonly OnceExecutor _once = context.Once;
+    // Client-side caching: the tracking state of the running script's client, and the cached TrackScriptRead delegate.
     private TrackingSession? _scriptReader;
     private Action<Command, CommandArgs>? _scriptReads;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private ReadOnlyMemory<byte> _payload;
     private readonly Command? _exec = context.Table.Find("exec"u8);
     private readonly PayloadCommands _commands = new(context.Table);
+    // The fields from here on describe the prepared payload. The command is null for a transaction, for a payload that
+    // is not a request, and for a command that was rejected.
     private Command? _command;
-    private bool _hasIdempotencyToken;
-    private int _storedReplyVersion;
-    private ulong? _resumedFingerprint;
-    private ReadOnlyMemory<byte> _token;
-    private ReadOnlyMemory<byte> _watched;
-    private readonly OrderedRights _rights = new(context);
+    private bool _hasIdempotencyToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
+    private int _storedReplyVersion; // the RESP version of the stored reply; 0 if unspecified
+    private ulong? _resumedFingerprint; // for a blocking command that is proposed again: the original request's hash
+    private ReadOnlyMemory<byte> _token; // a transaction's idempotency token
+    private ReadOnlyMemory<byte> _watched; // a transaction's WATCHed keys, encoded
+    private readonly OrderedRights _rights = new(context); // checks ACL permissions again if the users have changed
 
     /// <summary>The replicated state.</summary>
     public CommandContext Context => context;
@@ -41,7 +45,10 @@ internal sealed class CommandRunner(
     /// <summary>Prefetches the keys of the next requests.</summary>
     public KeyPrefetcher Prefetcher { get; } = new(context);
 
-    /// <summary>Whether the entry just applied is a transaction with <see cref="WatchVerdict.Undecided"/>.</summary>
+    /// <summary>
+    /// Whether the entry just applied is a transaction that did not run, because it is not yet known whether its
+    /// watched keys have changed. The client's node then aborts the transaction or proposes it again.
+    /// </summary>
     public bool IsUndecided { get; private set; }
 
     /// <summary>
@@ -66,7 +73,8 @@ internal sealed class CommandRunner(
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            // The entry would otherwise stop every node, and again at each start.
+            // Unhandled, the exception would stop every node, and stop it again at each restart. Reply with an error
+            // instead, and replace the payload with a tick, an entry that only advances time.
             ReplyInternalError(exception, replyAt);
             return Decode(EntryPayload.TickBytes, null, default);
         }
@@ -87,6 +95,7 @@ internal sealed class CommandRunner(
         IsUndecided = false;
         int database = 0;
         ReadOnlySpan<byte> bytes = payload.Span;
+        // Skip a header that only names the default user.
         if (UserPayload.LengthIfDefault(bytes[0]) is > 0 and int header && context.Users.Revision == 0)
         {
             payload = payload[header..]; // the usual case: no user has ever changed, so there is nothing to check
@@ -145,8 +154,8 @@ internal sealed class CommandRunner(
 
         if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
         {
-            // The entry changes nothing, because a member of an earlier release cannot apply it either (see Resolve). A
-            // sharded cluster has only database 0.
+            // Only database 0 exists in a sharded cluster, or while the group version (the feature level that all
+            // members support) is too low. Older members change nothing for this entry, so this member must not either.
             context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
             database = 0;
             return EntryPayload.TickBytes;
@@ -186,8 +195,8 @@ internal sealed class CommandRunner(
 
     /// <summary>
     /// Applies an entry without a request, such as a leader's no-op or a membership change, which only advances cluster
-    /// time. A leader's first entry also suspends the blocked commands until their nodes confirm that the clients are
-    /// still waiting.
+    /// time (the leader's timestamp in the last applied entry). A leader's first entry also suspends the blocked
+    /// commands until their nodes confirm that the clients are still waiting.
     /// </summary>
     public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
@@ -202,9 +211,9 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Runs the prepared payload as a read. Returns false if the reply must be discarded and the read repeated. That
-    /// happens if the read found a key whose TTL has passed on the leader's clock but not yet in cluster time, if a log
-    /// entry must store its result, or if its reply is too long to build on this thread.
+    /// Runs the prepared payload as a read. Returns false if the reply must be discarded and the read repeated. There
+    /// are three causes. The read found a key that has expired by the leader's clock but not yet by cluster time. Or
+    /// the read has a result that a log entry must store. Or its reply is too long to build on this thread.
     /// </summary>
     /// <param name="at">The last applied entry.</param>
     /// <param name="clusterTime">That entry's time.</param>
@@ -311,9 +320,11 @@ internal sealed class CommandRunner(
                         context.Waiting.Unblock(waiter, reason);
 
                     break;
+                // A node has left or restarted: drop its blocked commands, except those of its current run.
                 case EntryPayload.SessionEnded:
-                    (int node, long except) = SessionEndedPayload.Read(payload);
-                    context.Waiting.EndSessions(node, except, context.Slots is { } guard ? guard.RefusalOf : null);
+                    (int node, long currentSession) = SessionEndedPayload.Read(payload);
+                    context.Waiting.EndSessions(
+                        node, currentSession, context.Slots is { } guard ? guard.RefusalOf : null);
                     break;
                 case EntryPayload.ScriptAnswer:
                     break; // the waiting script read this entry as soon as it was committed
@@ -377,7 +388,7 @@ internal sealed class CommandRunner(
         else if (context.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
             command => command.DeniesOom(context.Version) && command is not ScriptCommand))
         {
-            context.Reply.Error(OutOfMemoryReply.Build(context.Databases).AsSpan()[1..^2]);
+            context.Reply.Error(OutOfMemoryReply.Build(context.Databases).AsSpan()[1..^2]); // without "-" and CRLF
         }
         else if (IsAdmitted(payload))
         {
@@ -397,7 +408,7 @@ internal sealed class CommandRunner(
 
     private OnceRequest OnceRequestOf(ReadOnlySpan<byte> payload)
     {
-        int version = Math.Max(2, _storedReplyVersion);
+        int version = Math.Max(2, _storedReplyVersion); // RESP2 by default
         if (_command is not null)
         {
             CommandArgs innerArgs = ArgsIn(payload);
@@ -466,6 +477,7 @@ internal sealed class CommandRunner(
         }
 
         int errors = context.Reply.ErrorCount;
+        // MONITOR must show a script command before the commands that the script calls.
         if (command.Has(CommandFlags.SkipMonitor) && client is not null)
             context.CallObserver = meter?.OnScriptStarting(command, args, client);
 
@@ -500,6 +512,7 @@ internal sealed class CommandRunner(
         {
             int length = Parse(frames);
             ReadOnlySpan<byte> frame = frames[..length];
+            // A request that may contain a password is logged as a placeholder. The client's node has the original.
             if (client?.UnloggedRequestAt(position) is { } unlogged)
             {
                 Parse(unlogged);
@@ -514,7 +527,10 @@ internal sealed class CommandRunner(
         context.IsInTransaction = false;
     }
 
-    /// <summary>Evaluates and skips the frame of an EXEC with conditions, which precedes the queued commands.</summary>
+    /// <summary>
+    /// An EXEC with conditions is stored as the first frame, before the queued commands. If that frame exists, this
+    /// method skips it and returns whether the conditions hold. Otherwise it returns true.
+    /// </summary>
     private bool AreConditionsMet(ref ReadOnlySpan<byte> frames)
     {
         if (frames.IsEmpty)

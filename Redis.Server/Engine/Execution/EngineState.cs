@@ -5,9 +5,11 @@ namespace Redis.Server.Engine;
 /// <summary>Creates the replicated state of a new cluster, for a <see cref="CommandRunner"/> to work on.</summary>
 internal static class EngineState
 {
-    /// <param name="table">The commands that entries may contain; null for the engine's own.</param>
+    /// <param name="table">The commands that entries may contain; null for the engine's built-in commands.</param>
     /// <param name="users">The replicated users; null for an empty set.</param>
-    /// <param name="extend">Adds entry kinds, snapshot parts and hooks.</param>
+    /// <param name="extend">
+    /// Lets server modules add their kinds of log entries, snapshot sections and callbacks.
+    /// </param>
     public static CommandContext Create(
         CommandTable? table = null, ReplicatedUsers? users = null, Action<CommandContext>? extend = null)
     {
@@ -37,5 +39,8 @@ internal static class EngineState
 
 /// <summary>A kind of log entry that a module adds, identified by the first byte of its payload.</summary>
 /// <param name="Apply">Applies a payload. Must be deterministic.</param>
-/// <param name="IsQuick">Whether a network thread may apply this payload inline; null if it always may.</param>
+/// <param name="IsQuick">
+/// Whether a payload is cheap enough to be applied on a network thread instead of the apply thread. Null means that
+/// every payload is.
+/// </param>
 internal sealed record EntryKind(Action<ReadOnlySpan<byte>> Apply, Func<ReadOnlySpan<byte>, bool>? IsQuick = null);

@@ -4,7 +4,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Reads a listpack: total bytes (4), element count (2; 65535 means unknown), elements, 0xFF. An element is its
-/// encoding, its data and, for walking backwards, the length of both in 7-bit groups.
+/// encoding, its data and, for walking backwards, a "back length": the size of the encoding and the data, in 7-bit
+/// groups.
 /// </summary>
 internal sealed class ListPackReader : PackedReader
 {
@@ -39,27 +40,28 @@ internal sealed class ListPackReader : PackedReader
         Position = HeaderLength;
     }
 
+    /// <summary>Decodes an element, given its first byte. An integer is returned as decimal digits.</summary>
     private ReadOnlySpan<byte> ReadElement(byte first)
     {
-        if (first < 0x80)
+        if (first < 0x80) // 0xxxxxxx: a 7-bit unsigned integer
             return Digits(first);
 
-        if (first < 0xC0)
+        if (first < 0xC0) // 10xxxxxx: a string with a 6-bit length
             return Take(first & 0x3F);
 
-        if (first < 0xE0)
+        if (first < 0xE0) // 110xxxxx and one more byte: a 13-bit signed integer
         {
             int unsigned = ((first & 0x1F) << 8) | Take(1)[0];
             return Digits(unsigned >= 1 << 12 ? unsigned - (1 << 13) : unsigned);
         }
 
-        if (first < 0xF0)
+        if (first < 0xF0) // 1110xxxx and one more byte: a string with a 12-bit length
             return Take(((first & 0x0F) << 8) | Take(1)[0]);
 
         return first switch
         {
-            0xF0 => Take(BinaryPrimitives.ReadUInt32LittleEndian(Take(4))),
-            0xF1 => IntegerDigits(2),
+            0xF0 => Take(BinaryPrimitives.ReadUInt32LittleEndian(Take(4))), // a string with a 32-bit length
+            0xF1 => IntegerDigits(2), // signed integers of 2, 3, 4 and 8 bytes
             0xF2 => IntegerDigits(3),
             0xF3 => IntegerDigits(4),
             0xF4 => IntegerDigits(8),

@@ -18,8 +18,8 @@ internal sealed class Lzf
     private const int MaxLiterals = 1 << 5;
     private const int MaxDistance = 1 << 13;
 
-    // Maps the hash of three bytes to their last position plus _base. Values from earlier calls are below _base, so the
-    // table needs no clearing.
+    // Maps the hash of three bytes to their last position in the input, plus the call's base. Each call gets a base
+    // above all values that earlier calls stored, so the table needs no clearing between calls.
     private readonly int[] _table = new int[1 << HashBits];
     private int _base = 1;
 
@@ -33,6 +33,7 @@ internal sealed class Lzf
             return 0;
 
         int start = NextBase(input.Length);
+        // As in LibLZF, ip is the input position and op is the output position.
         ref byte source = ref MemoryMarshal.GetReference(input);
         int ip = 0;
         int op = 1; // output[op - literals - 1] is reserved for the current literal run's control byte
@@ -44,6 +45,7 @@ internal sealed class Lzf
             slot = start + ip;
             if (candidate > 0 && ip - candidate - 1 < MaxDistance && SameThree(ref source, candidate, ip))
             {
+                // Give up unless the output has space for a match (up to 3 bytes) and the next control byte.
                 if (op - (literals == 0 ? 1 : 0) + 4 >= output.Length)
                     return 0;
 
@@ -169,6 +171,10 @@ internal sealed class Lzf
         return op;
     }
 
+    /// <summary>
+    /// Counts a literal that was just written, and starts a new run if this run is full. Returns the new output
+    /// position.
+    /// </summary>
     private static int CountLiteral(Span<byte> output, int op, ref int literals)
     {
         if (++literals < MaxLiterals)
@@ -197,9 +203,9 @@ internal sealed class Lzf
     }
 
     /// <summary>
-    /// Returns the length of the match between <paramref name="candidate"/> and <paramref name="ip"/>, at least 3. To
-    /// produce identical output, it reproduces a LibLZF quirk: the limit (the remaining input minus two) is tested only
-    /// after the third byte, or after sixteen more bytes if that many remain.
+    /// Returns the length of the match between <paramref name="candidate"/> and <paramref name="ip"/>, at least 3. The
+    /// length is normally limited to the remaining input minus two. But if that limit exceeds 16, LibLZF compares the
+    /// first 19 bytes without testing the limit. This method does the same, to produce identical output.
     /// </summary>
     private static int MatchLength(ReadOnlySpan<byte> input, int candidate, int ip)
     {

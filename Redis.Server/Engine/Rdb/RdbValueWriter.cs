@@ -5,6 +5,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class RdbValueWriter(RdbDialect dialect)
 {
+    // Each MoveNext writes one more part of a large value; the yielded values have no meaning.
     private IEnumerator<bool>? _parts;
 
     /// <summary>Whether a large value is partly written.</summary>

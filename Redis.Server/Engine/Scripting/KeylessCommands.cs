@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>
-/// Commands that access no data and that scripts may call because their reply is the same on every replica. TIME
-/// returns the log entry's timestamp, or the leader's time in a read-only call.
+/// Runs TIME, PING, ECHO, WAIT and WAITAOF for scripts. These commands access no data, and the replies given here are
+/// the same on every replica. TIME returns the log entry's timestamp, or the leader's time in a read-only call.
 /// </summary>
 internal static class KeylessCommands
 {

@@ -3,7 +3,10 @@ namespace Redis.Server.Engine.Scripting;
 /// <summary>Parses the shebang line of a function library, such as "#!lua name=mylib".</summary>
 internal static class LibraryHeader
 {
-    /// <summary>Reads the library name and the offset of the code. Returns false with an error reply.</summary>
+    /// <summary>
+    /// Reads the library name and the offset of the code. If the header is invalid, returns false and the text of the
+    /// error reply.
+    /// </summary>
     public static bool TryRead(ReadOnlySpan<byte> code, out string name, out int codeStart, out string error)
     {
         name = "";

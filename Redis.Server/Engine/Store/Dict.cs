@@ -54,7 +54,7 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
     /// <summary>The value of entry <paramref name="index"/>.</summary>
     public ref TValue ValueAt(int index)
     {
-        if (IsShared)
+        if (IsShared) // a view from Freeze shares the entries, so copy before the caller can write
             EnsureUnshared(index);
         return ref At(index).Item.Value;
     }
@@ -80,6 +80,7 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
         return true;
     }
 
+    /// <summary>Walks the bucket's chain. A link is an entry's index + 1, and 0 ends the chain.</summary>
     private int IndexOf(ReadOnlySpan<byte> key, uint hash)
     {
         int link = Bucket(hash);

@@ -12,6 +12,8 @@ internal static class Glob
         // As in Redis, an empty text does not match even a pattern of stars.
         if (text.IsEmpty)
             return pattern.IsEmpty;
+        // p and t are positions in the pattern and the text. After a mismatch, matching resumes just after the last
+        // star (starPattern; -1 if there was none), and that star consumes one more byte of the text (starText).
         int p = 0, t = 0, starPattern = -1, starText = 0;
         while (t < text.Length)
         {

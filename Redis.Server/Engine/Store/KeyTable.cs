@@ -3,9 +3,10 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The keys and values of a database. A key with a small value is packed into one record of a <see cref="RecordArena"/>
-/// and needs no heap object. Any other value is stored out of line, as an <see cref="OutOfLineValue"/>. A small
-/// collection is also out of line while a log entry modifies it, and is packed again when that entry has been applied.
+/// The keys and values of a database. A key's name and its small value are packed together into a record, a slice of a
+/// large block in a <see cref="RecordArena"/>, and need no heap object. Any other value is stored out of line: in a
+/// slot of a separate array, as an <see cref="OutOfLineValue"/>. A small collection is also out of line while a log
+/// entry modifies it, and is packed again when that entry has been applied.
 /// </summary>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
@@ -14,6 +15,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private readonly RecordArena _records;
     private readonly OutOfLineValues _outOfLine = new();
+    // The out-of-line slots that the current log entry has modified.
     private readonly List<int> _modified = [];
     private readonly int[] _prefetched = new int[Prefetch.MaxKeys];
     private long _outOfLineBytes;
@@ -105,6 +107,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
 
         RedisValue value = ValueIn(entry.Record);
+        // A collection may outgrow its record, so it stays out of line until the log entry ends.
         if (value.Object is not null)
             SetOutOfLine(ref entry, index, value);
         return value;
@@ -126,7 +129,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         ref KeyEntry entry = ref EntryAt(index);
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         // A value that the caller may still modify in place is not packed until the log entry ends.
-        if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref entry, form))
+        if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref entry, packed))
             return;
         if (!entry.IsOutOfLine)
         {
@@ -158,6 +161,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         else
             _records.Free(entry.Record);
         base.RemoveAt(index);
+        // The removal has moved the last entry to this index. Update that entry's back reference.
         if (index < Count && EntryAt(index) is { IsOutOfLine: true } moved)
             _outOfLine[moved.OutOfLineIndex].KeyIndex = index;
     }
@@ -183,9 +187,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>
-    /// The second phase: frees the records that the log entry removed. The tables of all databases must finish
-    /// <see cref="RepackModified"/> first, because after MOVE a value in one table may still point into a record of
-    /// another.
+    /// The second phase of finishing a log entry: frees the records that the log entry removed. The tables of all
+    /// databases must finish <see cref="RepackModified"/> first, because after MOVE a value in one table may still
+    /// point into a record of another.
     /// </summary>
     public void EndEntry()
     {
@@ -211,6 +215,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             bytes -= _records.HeaderAt(record).Units * RecordArena.Unit;
             if (!_records.TryMove(record, out uint copy))
                 return;
+            // Find the table entry that points to the moved record. A link in a bucket's chain is an index + 1.
             int link = Bucket(HashOf(_records.NameAt(record)));
             while (At(link - 1).Item.Record != record)
                 link = At(link - 1).Next;
@@ -250,6 +255,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             _records.PrefetchAt(entry.Record);
     }
 
+    /// <summary>Walks the bucket's chain. A link is an entry's index + 1, and 0 ends the chain.</summary>
     private int IndexOf(ReadOnlySpan<byte> key, uint hash)
     {
         int link = Bucket(hash);
@@ -306,7 +312,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         {
             RecordHeader header = _records.HeaderAt(former);
             RecordHeader wanted = new(packed.Kind, packed.Tag, header.NameLength, packed.Bytes.Length);
-            if (wanted.Units == header.Units)
+            if (wanted.Units == header.Units) // the same allocated size, so overwrite the record in place
             {
                 if (wanted.Bits != header.Bits)
                     _records.SetHeader(former, wanted);
@@ -369,21 +375,21 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     private void Repack(int slot)
     {
-        ref OutOfLineValue apart = ref _outOfLine[slot];
-        if (apart.KeyIndex < 0)
+        ref OutOfLineValue item = ref _outOfLine[slot];
+        if (item.KeyIndex < 0)
             return; // the value was removed or has already been repacked
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
-        if (apart.Value.Pack(scratch) is { FitsRecord: true } form && TrySetRecord(ref EntryAt(apart.KeyIndex), form))
+        if (item.Value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref EntryAt(item.KeyIndex), packed))
             return;
-        apart.Value.Object?.DetachFromRecord();
-        if (apart.Name is null)
+        item.Value.Object?.DetachFromRecord();
+        if (item.Name is null)
         {
-            apart.Name = _records.NameAt(apart.Record).ToArray();
-            _records.Free(apart.Record);
-            apart.Record = RecordArena.NullAddress;
+            item.Name = _records.NameAt(item.Record).ToArray();
+            _records.Free(item.Record);
+            item.Record = RecordArena.NullAddress;
         }
 
-        UpdateMemory(ref apart);
+        UpdateMemory(ref item);
     }
 
     private void UpdateMemory(ref OutOfLineValue outOfLine)

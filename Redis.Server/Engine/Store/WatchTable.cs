@@ -1,7 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Maps the keys of a database to their watchers: this node's clients and the <see cref="ReplicatedWatches"/>.
+/// Maps the WATCHed keys of a database to their watchers. A watcher is either a client of this node (a local watcher),
+/// or a pending transaction whose keys all nodes watch (<see cref="ReplicatedWatches"/>). Marking a watcher dirty makes
+/// its EXEC fail.
 /// </summary>
 internal sealed class WatchTable(int database)
 {
@@ -62,6 +64,7 @@ internal sealed class WatchTable(int database)
             return;
         foreach (WatchSet watches in _watchers.ValueAt(index))
         {
+            // Find returns the stored flag: whether the key existed at the time of WATCH.
             if (watches.GetKeys(database)!.Keys.Find(key))
                 watches.MarkDirty();
         }

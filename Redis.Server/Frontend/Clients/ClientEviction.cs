@@ -22,9 +22,9 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
 
         List<(ClientConnection Client, long Bytes)> all =
             [.. registry.InAnyOrder.Select(client => (client, client.MemoryBytes))];
-        long total = all.Sum(one => one.Bytes);
-        foreach ((ClientConnection client, long bytes) in all.Where(one => !one.Client.Session.IsExemptFromEviction)
-            .OrderByDescending(one => one.Bytes))
+        long total = all.Sum(usage => usage.Bytes);
+        foreach ((ClientConnection client, long bytes) in all.Where(usage => !usage.Client.Session.IsExemptFromEviction)
+            .OrderByDescending(usage => usage.Bytes))
         {
             if (total <= limit)
                 return;

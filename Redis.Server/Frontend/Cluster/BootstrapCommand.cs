@@ -1,6 +1,10 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>RAFT.BOOTSTRAP: reports this node's state to nodes that are looking for a cluster.</summary>
+/// <summary>
+/// RAFT.BOOTSTRAP: reports this node's state to nodes that are looking for a cluster. The reply has a random id of this
+/// run of the node, its phase (such as waiting, joining or member), its cluster id, its seed addresses and its cluster
+/// name.
+/// </summary>
 internal static class BootstrapCommand
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti |
@@ -11,9 +15,10 @@ internal static class BootstrapCommand
         new LocalCommand("raft.bootstrap", 1, Flags, AclCategories.None, (client, _, reply) =>
         {
             // Release 0.2.0 accepts exactly four items, so the cluster name is sent only if it is set.
-            (string instance, string phase, string id, string? seeds, string name) =
+            (string instance, string phase, string clusterId, string? seeds, string name) =
                 client.Services.Membership.BootstrapState;
-            string[] words = name.Length == 0 ? [instance, phase, id, seeds!] : [instance, phase, id, seeds!, name];
+            string[] words =
+                name.Length == 0 ? [instance, phase, clusterId, seeds!] : [instance, phase, clusterId, seeds!, name];
             reply.ArrayHeader(words.Length);
             foreach (string word in words)
                 reply.BulkString(System.Text.Encoding.ASCII.GetBytes(word));

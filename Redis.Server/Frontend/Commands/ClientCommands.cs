@@ -11,8 +11,8 @@ internal static class ClientCommands
     private static readonly string[] Types = ["normal", "master", "replica", "slave", "pubsub"];
 
     /// <summary>
-    /// CLIENT UNBLOCK. If the target is blocked in the state machine, the request goes through the log instead of this
-    /// handler (<see cref="UnblockEntry"/>).
+    /// CLIENT UNBLOCK. If the target waits in a command such as BLPOP, its wait is replicated state. The request then
+    /// goes through the log instead of this handler (<see cref="UnblockEntry"/>).
     /// </summary>
     public static LocalCommand Unblock { get; } = new("unblock", -3, CommandFlags.Admin | Connection,
         AclCategories.Connection, EndWait);
@@ -101,6 +101,10 @@ internal static class ClientCommands
     private static void SetNoTouch(ClientConnection client, CommandArgs args, RespWriter reply) =>
         client.Requests.IsNoTouch = ParseOnOff(args, reply, client.Requests.IsNoTouch);
 
+    /// <summary>
+    /// Parses ON or OFF, writes the reply, and returns the new setting. After a syntax error it returns
+    /// <paramref name="before"/>.
+    /// </summary>
     private static bool ParseOnOff(CommandArgs args, RespWriter reply, bool before)
     {
         if (args.Is(2, "on"u8) || args.Is(2, "off"u8))
@@ -154,8 +158,8 @@ internal static class ClientCommands
         }
 
         StringBuilder text = new();
-        foreach (ClientConnection one in chosen)
-            text.Append(ClientDescription.Describe(one)).Append('\n');
+        foreach (ClientConnection listed in chosen)
+            text.Append(ClientDescription.Describe(listed)).Append('\n');
 
         reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(text.ToString()));
     }
@@ -211,8 +215,8 @@ internal static class ClientCommands
         }
         else
         {
-            client.Services.ClientPause.Begin(args.Count == 4 && args.Is(3, "write"u8) ? PauseKind.Write : PauseKind.All,
-                milliseconds);
+            client.Services.ClientPause.Begin(
+                args.Count == 4 && args.Is(3, "write"u8) ? PauseKind.Write : PauseKind.All, milliseconds);
             reply.Ok();
         }
     }
@@ -263,6 +267,7 @@ internal static class ClientCommands
 
         ClientConnection? found = client.Services.Clients.Find(id);
         IServerHost host = client.Services.Host;
+        // The target may be waiting in WAIT, in a blocking command here, or in a command sent to another shard group.
         reply.Integer(found is not null
             && (WaitCommands.End(found.Requests, reason)
                 || host.ApplyLoop.Unblock(found.Requests, reason)
@@ -283,7 +288,7 @@ internal static class ClientCommands
         else
         {
             target.Kill();
-            target.ApplySide.EndPushes();
+            target.ApplySide.EndPushes(); // ends its subscriptions, MONITOR and key tracking
         }
     }
 }

@@ -32,9 +32,9 @@ internal static class HotKeysCommands
 
     private static void Stop(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Meter.HotKeys is { IsActive: true } search)
+        if (client.Services.Meter.HotKeys is { IsActive: true } tracker)
         {
-            search.Stop();
+            tracker.Stop();
             reply.Ok();
         }
         else
@@ -45,8 +45,8 @@ internal static class HotKeysCommands
 
     private static void Get(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Services.Meter.HotKeys is { } search)
-            search.Write(reply);
+        if (client.Services.Meter.HotKeys is { } tracker)
+            tracker.Write(reply);
         else
             reply.Null();
     }

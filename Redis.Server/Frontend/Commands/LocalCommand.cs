@@ -1,7 +1,8 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Executes a node-local command. Returns false if the reply is deferred (<see cref="IApplyLoop.Complete"/>).
+/// Executes a node-local command. Returns true if it has replied, and false if it will reply later through
+/// <see cref="IApplyLoop.Complete"/>.
 /// </summary>
 internal delegate bool LocalHandler(ClientConnection client, CommandArgs args, RespWriter reply);
 
@@ -53,8 +54,9 @@ internal sealed class LocalCommand : Command
     }
 
     /// <summary>
-    /// Returns the error with which this node refuses the command regardless of its arguments, or null. It is checked
-    /// on arrival, so a refused command aborts a transaction when it is queued, as Redis's protected commands do.
+    /// Returns the error with which this node refuses the command regardless of its arguments, or null. The check runs
+    /// when the command arrives. Inside MULTI, a refusal therefore aborts the transaction, as it does for Redis's
+    /// protected commands.
     /// </summary>
     public Func<ClientConnection, string?> Refusal { get; init; } = static _ => null;
 
@@ -65,8 +67,8 @@ internal sealed class LocalCommand : Command
     public bool AllowsPipelining { get; init; }
 
     /// <summary>
-    /// Runs on arrival, to apply the command's effect on the requests pipelined after it. Returns an error reply, or
-    /// null. The handler still runs in order.
+    /// Runs as soon as the command arrives, for a command that changes how the requests pipelined after it are treated.
+    /// Returns an error reply, or null. <see cref="Run"/> is still called later, in request order.
     /// </summary>
     public Func<ClientConnection, CommandArgs, byte[]?>? OnArrival { get; init; }
 
@@ -85,7 +87,8 @@ internal sealed class LocalCommand : Command
     public Func<CommandArgs, int, bool>? IsSecret { get; init; }
 
     /// <summary>
-    /// Whether MULTI refuses to queue it. This is RedisRaft's rule, which COMMAND INFO does not show.
+    /// Whether MULTI refuses to queue it. The restriction comes from RedisRaft, not from Redis, so COMMAND INFO does
+    /// not show it.
     /// </summary>
     public bool IsForbiddenInMulti { get; init; }
 

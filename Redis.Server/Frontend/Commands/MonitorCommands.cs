@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>MONITOR.</summary>
+/// <summary>MONITOR, which streams the commands that this node executes to the client.</summary>
 internal static class MonitorCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -19,7 +19,7 @@ internal static class MonitorCommands
 
     private static void Watch(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        // As in Redis, a repeated MONITOR gets no reply.
+        // As in Redis, a repeated MONITOR gets no reply. Neither does a client that has closed its sending side.
         if (client.ApplySide.IsMonitor || client.Requests.HasInputEnded)
             return;
 

@@ -56,5 +56,6 @@ internal sealed class FaultInjectionSection(OptionTable table)
     /// <summary>The delay per saved key, in microseconds.</summary>
     public double KeySaveDelay => MicrosecondsPerKey(_keySaveDelay.Value);
 
+    /// <summary>Converts an option value: N means N µs per key, and -N means 1 µs per N keys.</summary>
     private static double MicrosecondsPerKey(long value) => value < 0 ? -1.0 / value : value;
 }

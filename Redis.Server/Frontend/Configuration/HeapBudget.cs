@@ -9,6 +9,7 @@ internal static class HeapBudget
     // The memory reserved for the server itself, without any data.
     private const long BaselineBytes = 48 << 20;
 
+    // By default, the cache of log entries gets at most 1/24 of the heap.
     private const int LogCacheDivisor = 24;
 
     /// <summary>The GC heap hard limit in bytes; 0 if there is none.</summary>
@@ -23,7 +24,8 @@ internal static class HeapBudget
             return;
 
         options.HeapLimit = limit;
-        // Data gets half of the remaining heap. The other half is for garbage, requests and replies.
+        // Data gets half of the heap above the baseline, but at least an eighth of the limit. The other half is for
+        // garbage, requests and replies.
         options.Data.SetDefaultMaxMemory(Math.Max(limit / 8, (limit - BaselineBytes) / 2));
         options.Raft.CapDefaultLogMaxCacheSize(limit / LogCacheDivisor);
     }

@@ -20,9 +20,9 @@ internal static class LocalAddresses
         IPAddress[] addresses =
         [
             .. NetworkInterfaces()
-                .Where(card => card.OperationalStatus == OperationalStatus.Up)
-                .Where(card => card.NetworkInterfaceType != NetworkInterfaceType.Loopback)
-                .SelectMany(card => card.GetIPProperties().UnicastAddresses)
+                .Where(adapter => adapter.OperationalStatus == OperationalStatus.Up)
+                .Where(adapter => adapter.NetworkInterfaceType != NetworkInterfaceType.Loopback)
+                .SelectMany(adapter => adapter.GetIPProperties().UnicastAddresses)
                 .Select(address => address.Address)
                 .Where(address => IsListenedOn(address, bind)),
         ];
@@ -36,7 +36,10 @@ internal static class LocalAddresses
     public static bool IsLoopback(string host) =>
         IPAddress.TryParse(host, out IPAddress? address) ? IPAddress.IsLoopback(address) : host == "localhost";
 
-    /// <summary>Whether bind names this address, or all addresses of its family.</summary>
+    /// <summary>
+    /// Whether the bind option names this address, or all addresses of its family. As in Redis, "*" means all IPv4
+    /// addresses, "::*" means all IPv6 addresses, and a leading "-" marks an address as optional.
+    /// </summary>
     public static bool IsListenedOn(IPAddress address, IEnumerable<string> bind) =>
         bind.Any(text => text.TrimStart('-') switch
     {

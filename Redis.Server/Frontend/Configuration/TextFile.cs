@@ -32,7 +32,7 @@ internal static class TextFile
 
     public static string[] Lines(string text) => text.Split(LineEnds, StringSplitOptions.None);
 
-    /// <summary>Logs a warning for each location with invalid UTF-8, whose bytes are used unchanged.</summary>
+    /// <summary>Logs a warning for each location (such as a file and line) that contains invalid UTF-8.</summary>
     public static void WarnOfInvalidUtf8(IReadOnlyList<string> notUtf8, ILogger logger)
     {
         foreach (string place in notUtf8)

@@ -3,9 +3,9 @@ using System.Diagnostics;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A sample of the node's memory use, in bytes. Redis's "used memory" is what maxmemory limits: here keys, values,
-/// their tables, scripts and functions. The rest of the process (garbage, log cache, buffers, runtime) appears in the
-/// allocator fields.
+/// A sample of the node's memory use, in bytes. As in Redis, "used memory" is what maxmemory limits. Here it covers
+/// keys, values, their tables, scripts and functions. The rest of the process (garbage, log cache, buffers, runtime) is
+/// included only in totals such as <see cref="Allocated"/> and <see cref="Resident"/>.
 /// </summary>
 internal sealed class MemoryUsage
 {
@@ -35,7 +35,7 @@ internal sealed class MemoryUsage
     /// <summary>The part of <see cref="Used"/> taken by tables, scripts, functions and stored replies.</summary>
     public long Overhead { get; }
 
-    /// <summary>The part of <see cref="Used"/> taken by the stored replies of RAFT.ONCE.</summary>
+    /// <summary>The part of <see cref="Used"/> taken by the replies that RAFT.ONCE stores to answer retries.</summary>
     public long StoredReplyBytes { get; }
 
     /// <summary>The part of <see cref="Used"/> taken by keys and values.</summary>

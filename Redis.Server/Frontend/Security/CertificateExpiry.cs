@@ -16,9 +16,10 @@ internal sealed record CertificateExpiry(string Option, string Subject, DateTime
         // During CA rotation the trust store has two CA certificates with the same subject. One valid certificate is
         // enough, so use the later expiry.
         X509Certificate2? authority = trust.CustomTrustStore
-            .Where(one => one.SubjectName.RawData.AsSpan().SequenceEqual(chain[^1].IssuerName.RawData))
-            .MaxBy(one => one.NotAfter);
-        X509Certificate2 first = (authority is null ? chain : [.. chain, authority]).MinBy(one => one.NotAfter)!;
-        return new CertificateExpiry(option, first.Subject, first.NotAfter.ToUniversalTime());
+            .Where(candidate => candidate.SubjectName.RawData.AsSpan().SequenceEqual(chain[^1].IssuerName.RawData))
+            .MaxBy(candidate => candidate.NotAfter);
+        X509Certificate2 earliest =
+            (authority is null ? chain : [.. chain, authority]).MinBy(candidate => candidate.NotAfter)!;
+        return new CertificateExpiry(option, earliest.Subject, earliest.NotAfter.ToUniversalTime());
     }
 }

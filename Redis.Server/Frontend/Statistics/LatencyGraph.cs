@@ -8,6 +8,7 @@ internal static class LatencyGraph
 {
     private const int Columns = 80;
     private const int Rows = 4;
+    // The characters for the top of a bar, from low to high. Each row thus shows three steps of height.
     private const string Levels = "_o#";
 
     public static string Draw(string name, LatencySeries series, long now)
@@ -31,9 +32,11 @@ internal static class LatencyGraph
         return text.ToString();
     }
 
+    /// <summary>Scales a value between 0 and <paramref name="range"/> to a bar height, in thirds of a row.</summary>
     private static int Step(long value, long range) =>
         (int)Math.Min(Rows * Levels.Length - 1, value * (double)(Rows * Levels.Length) / Math.Max(1, range));
 
+    /// <summary>Draws one bar per sample, and below each bar the sample's age, written vertically.</summary>
     private static void DrawStrip(StringBuilder text, int[] steps, string[] ages)
     {
         for (int row = 0; row < Rows; row++)

@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>A group in a backup.</summary>
+/// <summary>A shard group (one Raft cluster and its hash slots) in a backup.</summary>
 /// <param name="Id">The group's cluster id.</param>
 /// <param name="Slots">Its slot ranges, as CLUSTER NODES writes them: 0-8191, 9000.</param>
 /// <param name="Size">The size of its RDB file.</param>
@@ -13,7 +13,7 @@ internal sealed record BackedUpGroup(string Id, IReadOnlyList<string> Slots, lon
     /// <summary>Slots that were migrating to this group, which therefore has some of their keys.</summary>
     public IReadOnlyList<string> Arriving { get; init; } = [];
 
-    /// <summary>The prefix of the id that messages and file names use.</summary>
+    /// <summary>The first characters of the id, for use in messages and file names.</summary>
     public string ShortId => Id[..BackupName.ShortIdLength];
 
     /// <summary>The owned and the importing slots.</summary>
@@ -25,7 +25,9 @@ internal sealed record BackedUpGroup(string Id, IReadOnlyList<string> Slots, lon
     public string FileName => $"{Id}.rdb";
 }
 
-/// <summary>The manifest of a backup. It is the first file, so that a reader detects missing files.</summary>
+/// <summary>
+/// The manifest of a backup archive. It is the first file in the archive, so that a reader can detect missing files.
+/// </summary>
 /// <param name="Time">When the backup was started.</param>
 /// <param name="Groups">The groups, in the order of their files.</param>
 internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedUpGroup> Groups)
@@ -90,7 +92,7 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
             if (contents.Groups is [] || contents.Groups.Any(group => group.Id.Length != ShardGroup.IdLength))
                 throw new FormatException("it does not name its groups");
 
-            _ = contents.Plan();
+            _ = contents.Plan(); // throws if the slot ranges are invalid
             return contents;
         }
         catch (Exception exception) when (exception is JsonException or NullReferenceException or FormatException

@@ -11,7 +11,7 @@ internal sealed class BackupSection(OptionTable table)
     /// <summary>The interval between backups; zero disables them.</summary>
     public TimeSpan Interval => TimeSpan.FromSeconds(_interval.Value);
 
-    // Protected, because the value may name a program that the server will run.
+    // The value may name a program that the server will run, so it is a protected config (enable-protected-configs).
     private readonly TextOption _destination = table.Add(new TextOption(
         "backup-to", "", OptionFlags.NotInRedis | OptionFlags.Protected,
         "Where backups and the log archive are stored: a directory, or a storage program.", accepts: "path"));
@@ -37,6 +37,6 @@ internal static class BackupOptions
 {
     extension(ServerOptions options)
     {
-        public BackupSection Backups => options.Parts.Get(static own => new BackupSection(own.Table));
+        public BackupSection Backups => options.Parts.Get(static owner => new BackupSection(owner.Table));
     }
 }

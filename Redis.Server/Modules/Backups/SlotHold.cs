@@ -3,8 +3,9 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Pauses slot migrations while the groups take their snapshots, and verifies afterwards that no key has moved. The
-/// snapshots are taken at different moments, so a key that moved in between could be missing from all of them.
+/// Pauses slot migrations (RAFT.SHARDGROUP HOLD) while the shard groups take their snapshots for a backup, and verifies
+/// afterwards that no key has moved. The snapshots are taken at different moments, so a key that moved in between could
+/// be missing from all of them.
 /// </summary>
 /// <param name="access">The credentials for all nodes.</param>
 /// <param name="groups">All groups of a cluster.</param>
@@ -12,11 +13,13 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
 {
     private const string MigrationBusy = "ERR RedisRaft only supports one concurrent migration currently";
 
-    // Empty for a single group without migrating slots: it needs no pause, and may have sharding disabled.
+    // A connection to each group's leader. Empty for a single group without migrating slots: such a group needs no
+    // pause, and may have sharding disabled.
     private readonly LeaderLink[] _leaders = groups is [{ IsMoving: false }]
         ? [] : [.. groups.Select(group => new LeaderLink(access, group.Addresses))];
 
-    // Each group's token from the first HOLD. A group returns the same token until its slots change or keys migrate.
+    // Each group's token from the first HOLD. A token is an opaque string that changes when the group's slots change or
+    // its keys migrate.
     private string[] _tokens = [];
 
     /// <summary>
@@ -34,10 +37,10 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         if (HoldAll() is not { } held)
             return null;
 
-        _tokens = [.. held.Select(one => one.Mark)];
+        _tokens = [.. held.Select(hold => hold.Token)];
         try
         {
-            return AssignSlots([.. held.Select(one => one.Group)]);
+            return AssignSlots([.. held.Select(hold => hold.Group)]);
         }
         catch (FormatException exception)
         {
@@ -55,7 +58,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         }
         catch (IOException)
         {
-            // If the pause has expired and keys have moved, HasHeld detects that.
+            // If the pause has expired and keys have moved, VerifyNothingMoved detects that.
         }
     }
 
@@ -64,11 +67,15 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     public bool VerifyNothingMoved()
     {
         FailureReason = "slots have migrated while the snapshots were taken";
-        return HoldAll() is { } held && held.Select(one => one.Mark).SequenceEqual(_tokens);
+        return HoldAll() is { } held && held.Select(hold => hold.Token).SequenceEqual(_tokens);
     }
 
     public void Dispose() => Array.ForEach(_leaders, leader => leader.Dispose());
 
+    /// <summary>
+    /// Lists each group's slots for the backup. Returns null if a slot is migrating to a group that is not in the list,
+    /// because that group may have some of the slot's keys.
+    /// </summary>
     private List<BackedUpGroup>? AssignSlots(ShardGroup[] all)
     {
         SlotPlan plan = new(all);
@@ -90,16 +97,16 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     }
 
     /// <summary>
-    /// Requests the pause from every group; null if any is still busy. A busy group does not end the loop, or the
-    /// groups might never be paused together.
+    /// Requests the pause from every group; null if any is still migrating keys. All groups are asked even if one is
+    /// busy; otherwise they might never all be paused at the same time.
     /// </summary>
-    private List<(string Mark, ShardGroup Group)>? HoldAll()
+    private List<(string Token, ShardGroup Group)>? HoldAll()
     {
         List<(string, ShardGroup)> held = [.. _leaders.Select(Hold).OfType<(string, ShardGroup)>()];
         return held.Count == _leaders.Length ? held : null;
     }
 
-    private (string Mark, ShardGroup Group)? Hold(LeaderLink leader)
+    private (string Token, ShardGroup Group)? Hold(LeaderLink leader)
     {
         RespReply reply = leader.Call("RAFT.SHARDGROUP", "HOLD");
         if (reply.IsError && reply.Text == MigrationBusy)
@@ -111,11 +118,11 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         // Release 0.1.0 cannot pause, but reports its slots in the same form.
         bool isPaused = !reply.IsError;
         reply = isPaused ? reply : leader.Call("RAFT.SHARDGROUP", "STATE");
-        if (reply.IsError || reply.Items is not [var mark, var own, ..] || ShardGroup.Parse(own) is not { } group)
+        if (reply.IsError || reply.Items is not [var token, var state, ..] || ShardGroup.Parse(state) is not { } group)
             throw new NodeRefusalException(leader.Address, reply.IsError ? reply.Text : $"{reply}");
 
         if (isPaused || group.Ranges.All(range => range.Role != SlotRole.Migrating))
-            return (mark.Text, group);
+            return (token.Text, group);
 
         FailureReason = "slots are migrating: try again when reshard has finished";
         return null;

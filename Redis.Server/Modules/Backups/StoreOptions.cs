@@ -3,16 +3,21 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The arguments and the error handling that <c>backup</c> and <c>restore</c> share.</summary>
+/// <summary>
+/// The arguments and the error handling that the command-line tools <c>backup</c> and <c>restore</c> share.
+/// </summary>
 internal static class StoreOptions
 {
-    /// <summary>Declares how long a storage program may make no progress. Release 0.2.0 called it --patience.</summary>
+    /// <summary>
+    /// Declares the option --timeout: how long a storage program (an external program that stores the backups) may make
+    /// no progress. Release 0.2.0 called the option --patience.
+    /// </summary>
     public static Lazy<TimeSpan> ProgramTimeout(this SubcommandSyntax syntax)
     {
         Lazy<long?> seconds = syntax.Number("--timeout|--patience", "seconds",
             "Kill a storage program that makes no progress for this long. Default: 300.", 1);
 
-        // A timer accepts at most 49 days.
+        // Cap the timeout at 20 days, well within the 49 days that a timer accepts.
         return new(() => seconds.Value is { } given
             ? TimeSpan.FromSeconds(Math.Min(given, TimeSpan.SecondsPerDay * 20)) : BackupStores.DefaultTimeout);
     }

@@ -32,6 +32,7 @@ internal sealed class DebugPopulate
             return true;
 
         IConsensus consensus = client.Services.Host.Consensus;
+        // Only the leader may populate. Refusal(null) is the error for a node on which Raft is not running.
         byte[]? refusal = consensus.Read((server, _) => client.Services.Host.Admission.Refusal(server),
             client.Services.Host.Admission.Refusal(null));
         if (refusal is not null)
@@ -40,7 +41,7 @@ internal sealed class DebugPopulate
             return true;
         }
 
-        populate!.Continue(ProposalFate.Committed);
+        populate!.Continue(ProposalFate.Committed); // proposes the first entry
         return false;
     }
 
@@ -57,7 +58,7 @@ internal sealed class DebugPopulate
                 client.Keyspace.SetString(key, populate.Value(i));
         }
 
-        client.Services.Databases.EndEntry(); // this runs outside a log entry
+        client.Services.Databases.EndEntry(); // no log entry runs here, so do its cleanup explicitly
         reply.Ok();
     }
 

@@ -27,11 +27,12 @@ internal static class RaftDebugCommands
         new LocalCommand("raft.debug", -2, Flags, AclCategories.None, Debug)
         {
             // The arguments of EXEC are an arbitrary command, which may contain a password. The word EXEC may be
-            // mistyped, so the arguments of other subcommands are redacted too.
+            // mistyped, so the arguments of every subcommand but NODECFG are redacted too.
             IsSecret = static (args, index) => index > 2 && !args.Is(1, "nodecfg"u8),
         },
     ];
 
+    /// <summary>Runs a subcommand. Returns true if it has replied, and false if the reply follows later.</summary>
     private static bool Debug(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (RaftHelp.TryWrite("RAFT.DEBUG", args, reply, Help))

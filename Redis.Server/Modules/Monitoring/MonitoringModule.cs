@@ -1,8 +1,9 @@
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>Prometheus metrics and the cluster page.</summary>
+/// <summary>The module that serves Prometheus metrics and the cluster's status web page.</summary>
 internal sealed class MonitoringModule : ServerModule
 {
+    // The first access to the property creates and registers the options.
     public override void AddOptions(ServerOptions options) => _ = options.Monitoring;
 
     public override IModuleService Attach(ClientServices services) => new MonitoringService(services);
@@ -12,6 +13,6 @@ internal static class MonitoringParts
 {
     extension(ServerOptions options)
     {
-        public MonitoringOptions Monitoring => options.Parts.Get(static own => new MonitoringOptions(own.Table));
+        public MonitoringOptions Monitoring => options.Parts.Get(static owner => new MonitoringOptions(owner.Table));
     }
 }

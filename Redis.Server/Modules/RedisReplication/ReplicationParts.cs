@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>The module's parts of a node's options, replicated state, services and client sessions.</summary>
+/// <summary>
+/// Extension properties for the objects that the Redis replication module attaches to a node's options, replicated
+/// state, services and client sessions. Each object is created on first use.
+/// </summary>
 internal static class ReplicationParts
 {
     extension(ServerOptions options)
@@ -11,8 +14,10 @@ internal static class ReplicationParts
 
     extension(CommandContext context)
     {
+        /// <summary>The cluster's state as a replica of an upstream Redis.</summary>
         public SourceState SourceState => context.Parts.Get(static ownerContext => new SourceState(ownerContext));
 
+        /// <summary>The replication stream for external Redis replicas.</summary>
         public ReplicaFeed ReplicaFeed => context.Parts.Get(static ownerContext => new ReplicaFeed(ownerContext));
     }
 

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine.Scripting.Language;
 
-/// <summary>Determines by static analysis which commands a script can call.</summary>
+/// <summary>
+/// Determines by static analysis which commands a Lua script can call, so that the server can infer whether the script
+/// is read-only.
+/// </summary>
 internal static class CalledCommands
 {
     // Globals through which a script could reach redis.call without naming it.
@@ -30,8 +33,9 @@ internal static class CalledCommands
     }
 
     /// <summary>
-    /// Parses one use of the redis table. Returns true for redis.call or redis.pcall with a literal command name, and
-    /// for any other member; returns false if the use cannot be analyzed.
+    /// Parses one use of the redis table. For redis.call or redis.pcall with a literal command name,
+    /// <paramref name="command"/> is that name. For other members, such as redis.log, it is null. Returns false if the
+    /// use cannot be analyzed.
     /// </summary>
     private static bool TryRead(TokenReader tokens, out string? command)
     {

@@ -4,12 +4,13 @@ using System.Text;
 namespace Redis.Server.Engine.Scripting.Language;
 
 /// <summary>
-/// Builds the translated Lua 5.4 source. Every token stays on its original line, so that errors report the script's
-/// line numbers. Text can also be inserted at an earlier position.
+/// Builds the output when a Redis script is translated from Lua 5.1 to Lua 5.4. Every token stays on its original line,
+/// so that errors report the script's line numbers. Text can also be inserted at an earlier position.
 /// </summary>
 internal sealed class Emitter
 {
     private readonly StringBuilder _text = new();
+    // Order is the negated sequence number, so that at one position the latest insertion sorts first.
     private readonly List<(int Position, int Order, string Text)> _inserts = [];
     private int _line = 1;
 

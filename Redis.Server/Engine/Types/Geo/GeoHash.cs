@@ -80,7 +80,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     }
 
     /// <summary>
-    /// Returns the neighbouring cell to the east (-1: west) and north (-1: south), wrapping around the world.
+    /// Returns a neighbouring cell, wrapping around the world. Each argument is 1, 0 or -1; -1 means west or south.
     /// </summary>
     public GeoHash Move(int east, int north)
     {
@@ -91,8 +91,9 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     }
 
     /// <summary>
-    /// Increments or decrements a number that occupies every second bit. The bits in between only pass on a carry or
-    /// borrow, and are cleared afterwards.
+    /// Increments or decrements a number that occupies every second bit. <paramref name="own"/> is the mask of those
+    /// bits, and <paramref name="between"/> is the mask of the other bits. The other bits are set to 1 so that a carry
+    /// crosses them, and are cleared afterwards.
     /// </summary>
     private static ulong Advance(ulong value, int direction, ulong between, ulong own) => direction switch
     {
@@ -102,7 +103,8 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     };
 
     /// <summary>
-    /// Converts a score to geohash bits. A sorted set may hold any score, so it is truncated as in Redis.
+    /// Converts a score to geohash bits. A sorted set may hold any score, so this reproduces Redis's C cast from double
+    /// to uint64, also for scores that are out of range. The large constants are 2^64 and 2^63.
     /// </summary>
     private static ulong ScoreBits(double score) => score switch
     {
@@ -122,6 +124,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
         return new GeoHash(Interleave((uint)latitude) | (Interleave((uint)longitude) << 1), step);
     }
 
+    /// <summary>The lower edge, in degrees, of a cell on an axis that runs from -max to max.</summary>
     private double Edge(long cell, double max) => -max + (cell * 1.0 / (1UL << Step) * (max + max));
 
     /// <summary>Moves bit i to bit 2i.</summary>

@@ -125,6 +125,7 @@ internal static class HashCommands
             return;
         int removed = 0;
         for (int index = 2; index < args.Count && hash is { Count: > 0 }; index++)
+            // AddChangedField lists a removed field for the keyspace notification, and returns its second argument.
             removed += context.Keyspace.AddChangedField(args[index], hash.Remove(args[index])) ? 1 : 0;
         if (removed > 0)
             HashAccess.OnFieldsRemoved(context, args[1], hash!, "hdel"u8);

@@ -146,7 +146,8 @@ internal static class HyperLogLog
     }
 
     /// <summary>
-    /// Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", arXiv:1702.01284, algorithm 6.
+    /// Estimates the cardinality from the number of registers with each value. See Otmar Ertl, "New cardinality
+    /// estimation algorithms for HyperLogLog sketches", arXiv:1702.01284, algorithm 6.
     /// </summary>
     private static ulong Estimate(ReadOnlySpan<int> histogram)
     {
@@ -162,6 +163,7 @@ internal static class HyperLogLog
         return (ulong)Math.Round(AlphaInfinity * m * m / z, MidpointRounding.AwayFromZero);
     }
 
+    /// <summary>The paper's function tau, which corrects for registers at their maximum value.</summary>
     private static double Tau(double x)
     {
         if (x is 0.0 or 1.0)
@@ -181,6 +183,7 @@ internal static class HyperLogLog
         return z / 3;
     }
 
+    /// <summary>The paper's function sigma, which corrects for registers that are still zero.</summary>
     private static double Sigma(double x)
     {
         if (x == 1.0)

@@ -154,8 +154,8 @@ internal static class ListCommands
     {
         if (!context.TryInteger(args[2], out long maxCount))
             return;
-        // This count cannot be negated. It is still accepted from an upstream Redis, and while the Raft group has older
-        // nodes, which accept it too.
+        // long.MinValue cannot be negated, so it is rejected, with two exceptions: the command was replicated from an
+        // upstream Redis, or the Raft group still has members of an older release, which accept this count.
         if (maxCount == long.MinValue && context.Version >= GroupVersion.LremMinCount && !context.IsFromSource)
         {
             context.Reply.Error(Errors.NotNegatable);
@@ -170,6 +170,7 @@ internal static class ListCommands
             return;
         }
         bool isForward = maxCount >= 0;
+        // The number of matches still to remove: the absolute value of the count, or all for a count of 0.
         ulong left = maxCount == 0 ? ulong.MaxValue : isForward ? (ulong)maxCount : 0 - (ulong)maxCount;
         PackedElement element = PackedElement.FromText(args[3]);
         QuickListCursor cursor = list.At(isForward ? ListEnd.Head : ListEnd.Tail);

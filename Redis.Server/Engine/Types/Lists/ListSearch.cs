@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The RANK, COUNT and MAXLEN options of LPOS.</summary>
+/// <summary>
+/// The RANK, COUNT and MAXLEN options of LPOS. A negative rank searches from the tail. The count is null if COUNT is
+/// absent. A count or maximum length of 0 means no limit.
+/// </summary>
 internal readonly record struct ListSearch(long Rank, long? Count, long MaxLength)
 {
     /// <summary>Parses the options after the element. Returns false after replying with an error.</summary>
@@ -19,6 +22,7 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
             {
                 if (!context.TryInteger(argument, out rank))
                     return false;
+                // Redis 7.0 accepts this rank, although it cannot be negated. Later versions reject it.
                 if (rank == long.MinValue && !context.Reply.UsesRedis70Format)
                     return Fail(context, Errors.NotNegatable);
 
@@ -52,7 +56,7 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
     {
         int length = list?.Count ?? 0;
         long toScan = MaxLength == 0 ? length : Math.Min(MaxLength, length);
-        long toSkip = Rank == long.MinValue ? 0 : Math.Abs(Rank) - 1; // Redis 7.0 overflows to the same result
+        long toSkip = Rank == long.MinValue ? 0 : Math.Abs(Rank) - 1; // 0 is what Redis 7.0's overflow gives
         long wanted = Count is null ? 1 : Count == 0 ? long.MaxValue : Count.Value;
         bool isForward = Rank > 0;
         int headerOffset = reply.BeginDeferred();

@@ -1,15 +1,15 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A leaf or branch of a <see cref="ScoreTree"/>. Between operations, every leaf but the root is non-empty and every
-/// branch but the root has at least two children.
+/// A leaf or branch of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set by score. Between operations,
+/// every leaf but the root is non-empty and every branch but the root has at least two children.
 /// </summary>
 internal abstract class ScoreTreeNode
 {
-    /// <summary>Entries under this node.</summary>
+    /// <summary>The number of entries in this subtree.</summary>
     public abstract int Size { get; }
 
-    /// <summary>Entries of a leaf, children of a branch.</summary>
+    /// <summary>The number of items in this node: entries in a leaf, or children in a branch.</summary>
     public int Count { get; protected set; }
 
     /// <summary>
@@ -27,8 +27,8 @@ internal abstract class ScoreTreeNode
     public abstract ScoreTreeNode? Insert(in ScoreEntry entry);
 
     /// <summary>
-    /// Removes up to <paramref name="count"/> entries of one leaf from <paramref name="rank"/> on, and returns their
-    /// number.
+    /// Removes up to <paramref name="count"/> entries, starting at <paramref name="rank"/> and stopping at the end of
+    /// that leaf. Returns the number removed.
     /// </summary>
     public abstract int RemoveAt(int rank, int count);
 

@@ -34,7 +34,7 @@ internal static class SortedSetAlgebra
 
     /// <summary>
     /// Stores the result in <paramref name="key"/>, or deletes the key if the result is empty, and replies with the
-    /// number of members.
+    /// number of members. <paramref name="name"/> is the name of the keyspace event.
     /// </summary>
     public static void Store(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue? result,
         ReadOnlySpan<byte> name)
@@ -84,6 +84,10 @@ internal static class SortedSetAlgebra
         return result;
     }
 
+    /// <summary>
+    /// Returns whether a member of the first input is in all other inputs, and computes its aggregate score.
+    /// <paramref name="first"/> is its score in the first input.
+    /// </summary>
     private static bool TryIntersect(SortedSetAlgebraQuery query, ReadOnlySpan<byte> member, double first,
         out double score)
     {
@@ -126,6 +130,7 @@ internal static class SortedSetAlgebra
         long total = 0;
         for (int index = 0; index < sources.Length; index++)
         {
+            // Subtracting a set from itself leaves nothing.
             if (index > 0 && ReferenceEquals(sources[index].Value, sources[0].Value))
                 return result;
             total += sources[index].Count;
@@ -147,6 +152,7 @@ internal static class SortedSetAlgebra
         return result;
     }
 
+    /// <summary>Whether any input after the first contains the member.</summary>
     private static bool IsInAny(SortedSetSource[] sources, ReadOnlySpan<byte> member)
     {
         for (int other = 1; other < sources.Length; other++)
@@ -162,6 +168,7 @@ internal static class SortedSetAlgebra
         if (aggregate == Aggregate.Sum)
         {
             double sum = score + other;
+            // Adding +inf and -inf gives 0, as in Redis.
             return double.IsNaN(sum) ? 0 : sum;
         }
         bool isOther = aggregate == Aggregate.Min ? other < score : other > score;

@@ -34,6 +34,8 @@ internal static class SortedSetRandom
     private static void ReplyWithRepeats(CommandContext context, SortedSetValue set, long count, bool hasScores)
     {
         SortedSetReplies.Header(context.Reply, count, hasScores);
+        // Most nodes mute the reply and skip this loop. RandomForReply keeps the replicated random generator in the
+        // same state on all nodes regardless.
         DeterministicRandom random = context.RandomForReply;
         for (; count > 0 && !context.Reply.IsMuted; count--)
         {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Redis 8.6's XCFGSET, which sets how many idempotency ids (XADD IDMP) a stream keeps and for how long, and
-/// XIDMPRECORD, with which an append-only file restores such an id.
+/// Two Redis 8.6 commands for the idempotency ids of XADD IDMP. XCFGSET sets how many such ids a stream keeps, and for
+/// how long. XIDMPRECORD key producer idempotency-id entry-id restores one id, as an append-only file does.
 /// </summary>
 internal static class StreamConfigCommands
 {
@@ -81,6 +81,9 @@ internal static class StreamConfigCommands
         context.Reply.Ok();
     }
 
+    /// <summary>
+    /// Parses an option's value, which is 0 until the option has been seen. Returns false after replying with an error.
+    /// </summary>
     private static bool TryRead(CommandContext context, ReadOnlySpan<byte> text, string name, long max, string unit,
         ref long value)
     {

@@ -1,9 +1,11 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Walks the entries of a stream between two ids, forward or backward, and the fields of each. The stream must not
-/// change meanwhile. Each node is a listpack that starts with a "master entry", whose field names later entries can
-/// reuse (see <see cref="StreamNode"/>).
+/// Walks the entries of a stream between two ids, forward or backward, and the fields of each entry. The stream must
+/// not change meanwhile. A stream is a sequence of nodes (<see cref="StreamNode"/>), and each node is a listpack. A
+/// node starts with a "master entry": the live count, the deleted count, the field count, field names that later
+/// entries can reuse, and a 0. Each later entry has flags, an id, its fields and values, and its element count for
+/// walking backward.
 /// </summary>
 internal ref struct StreamCursor
 {
@@ -11,7 +13,7 @@ internal ref struct StreamCursor
     private readonly StreamId _from;
     private readonly StreamId _to;
     private readonly bool _isReverse;
-    private readonly int _offsetBefore; // the offset of the marked entry, or 0 without a mark
+    private readonly int _offsetBefore; // the offset of the bookmark to resume after; 0 if there is none
     private IdPosition _place;
     private bool _isLoaded;
 
@@ -37,7 +39,7 @@ internal ref struct StreamCursor
     }
 
     /// <summary>
-    /// Creates a forward cursor that resumes after a saved position (a mark), which must still be valid.
+    /// Creates a forward cursor that resumes after a saved position (a bookmark), which must still be valid.
     /// </summary>
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamBookmark before)
         : this(nodes, from, StreamId.Max, isReverse: false, before.NodePosition) => _offsetBefore = before.Offset;
@@ -66,11 +68,12 @@ internal ref struct StreamCursor
     /// <summary>The position of the current entry's node.</summary>
     public readonly IdPosition Node => _place;
 
-    /// <summary>The position of the current entry's flags in its node.</summary>
+    /// <summary>The position of the current entry's first element, its flags, in the node's listpack.</summary>
     public int Position { get; private set; }
 
     /// <summary>
-    /// Skips the current entry's fields and returns a mark for it, given the stream's count of removed nodes.
+    /// Skips the current entry's fields and returns a bookmark for the entry. The bookmark is valid as long as the
+    /// stream's count of removed nodes equals <paramref name="removedNodeCount"/>.
     /// </summary>
     public StreamBookmark Bookmark(long removedNodeCount)
     {
@@ -83,18 +86,18 @@ internal ref struct StreamCursor
     {
         while (true)
         {
-            int flags = _isLoaded ? _isReverse ? PreviousEntryPosition() : NextEntryPosition() : ListPack.None;
-            if (flags == ListPack.None)
+            int entryAt = _isLoaded ? _isReverse ? PreviousEntryPosition() : NextEntryPosition() : ListPack.None;
+            if (entryAt == ListPack.None)
             {
                 if (!LoadNode())
                     return false;
                 continue;
             }
 
-            bool exists = ReadEntry(flags);
+            bool isLive = ReadEntry(entryAt);
             if (_isReverse ? Id < _from : Id > _to)
                 return false;
-            if (exists && Id >= _from && Id <= _to)
+            if (isLive && Id >= _from && Id <= _to)
                 return true;
         }
     }
@@ -146,15 +149,18 @@ internal ref struct StreamCursor
     /// </summary>
     private readonly int PreviousEntryPosition()
     {
-        int count = Position == ListPack.None ? _pack.Last : _pack.Previous(Position);
-        if (count == _masterEnd)
+        int countAt = Position == ListPack.None ? _pack.Last : _pack.Previous(Position);
+        if (countAt == _masterEnd)
             return ListPack.None;
-        int position = count;
-        for (long elements = _pack.IntegerAt(count); elements > 0; elements--)
+        int position = countAt;
+        for (long elements = _pack.IntegerAt(countAt); elements > 0; elements--)
             position = _pack.Previous(position);
         return position;
     }
 
+    /// <summary>
+    /// Moves to the first or the following node and reads its master entry. Returns false at the end.
+    /// </summary>
     private bool LoadNode()
     {
         bool isFirst = !_isLoaded;
@@ -165,7 +171,7 @@ internal ref struct StreamCursor
         _isLoaded = true;
         _master = _nodes.IdAt(_place);
         _pack = _nodes.ValueAt(_place).Pack;
-        int position = _pack.Next(_pack.Next(_pack.First));
+        int position = _pack.Next(_pack.Next(_pack.First)); // skip the live and deleted counts
         _masterFields = (int)_pack.IntegerAt(position);
         _firstName = position = _pack.Next(position);
         for (int left = _masterFields; left > 0; left--)
@@ -180,8 +186,8 @@ internal ref struct StreamCursor
     }
 
     /// <summary>
-    /// Seeks to the start of the range from the node's end if that is nearer, since most readers want the newest
-    /// entries.
+    /// Most readers want the newest entries. If the range starts in the second half of the node, judging by the ids,
+    /// this method walks backward from the node's end to the last entry before the range.
     /// </summary>
     private void SeekFromNodeEnd()
     {
@@ -208,7 +214,7 @@ internal ref struct StreamCursor
         long flags = _pack.IntegerAt(position);
         position = _pack.Next(position);
         Id = _nodes.ValueAt(_place).IdAt(position, _master);
-        position = _pack.Next(_pack.Next(position));
+        position = _pack.Next(_pack.Next(position)); // skip the two halves of the id
         _hasSameFields = (flags & StreamNode.SameFields) != 0;
         FieldCount = _masterFields;
         if (!_hasSameFields)

@@ -11,7 +11,8 @@ internal static class StreamRdb
     private const int IdLength = 16;
 
     /// <summary>
-    /// Writes the stream one part per enumeration step, so that a large stream does not block the apply thread.
+    /// Writes the stream one part per enumeration step, so that a large stream does not block the apply thread. The
+    /// yielded values have no meaning.
     /// </summary>
     public static IEnumerable<bool> Write(StreamValue stream, RdbType type, RdbOutput output)
     {
@@ -43,8 +44,9 @@ internal static class StreamRdb
             }
 
             List<StreamId> released = group.GetReleased();
-            // Only the newest format has a section for entries released by XNACK. In older formats they are written as
-            // the entries of the consumer with the empty name, which is added if the group has none.
+            // A released entry is pending but has no consumer, because XNACK gave it back. Only the newest format has a
+            // section for such entries. In older formats they are assigned to the consumer with the empty name. If the
+            // group has no such consumer, a placeholder is written.
             bool storesReleased = type >= RdbType.StreamListPacks5;
             bool addsPlaceholder = !storesReleased && StreamSupplement.NeedsPlaceholderConsumer(group);
             output.Length((ulong)(group.Consumers.Count + (addsPlaceholder ? 1 : 0)));
@@ -81,8 +83,8 @@ internal static class StreamRdb
     }
 
     /// <summary>
-    /// Writes the state of idempotent producers: the two limits, each producer's name with its ids and their entry ids,
-    /// and the two counters.
+    /// Writes the deduplication state of XADD IDMP: how long and how many idempotency ids are kept; each producer's
+    /// name, with its idempotency ids and their entry ids; and the counts of added ids and of duplicates.
     /// </summary>
     public static void WriteProducers(StreamProducers producers, RdbOutput output)
     {
@@ -124,8 +126,8 @@ internal static class StreamRdb
     }
 
     /// <summary>
-    /// Reads a stream of the given RDB type. Until the Raft group has reached <see cref="GroupVersion.Redis88"/>, the
-    /// state of idempotent producers is discarded, as older nodes do not keep it.
+    /// Reads a stream of the given RDB type. Older releases do not keep the deduplication state of XADD IDMP. That
+    /// state is therefore discarded until all members support <see cref="GroupVersion.Redis88"/>.
     /// </summary>
     public static StreamValue Read(RdbInput input, RdbType type, int groupVersion)
     {
@@ -220,6 +222,7 @@ internal static class StreamRdb
             throw input.CorruptionError("A pending entry of a group is no consumer's");
     }
 
+    /// <summary>Reads a consumer, and returns the number of its pending entries.</summary>
     private static int ReadConsumer(RdbInput input, RdbType type, StreamGroup group)
     {
         byte[] name = input.ReadString();
@@ -239,6 +242,7 @@ internal static class StreamRdb
         return consumer.PendingCount;
     }
 
+    /// <summary>Writes an id as two numbers in RDB's variable-size length encoding.</summary>
     private static void WriteIdAsLengths(RdbOutput output, StreamId id)
     {
         output.Length(id.Milliseconds);
@@ -251,6 +255,7 @@ internal static class StreamRdb
         return new StreamId(milliseconds, input.ReadLength());
     }
 
+    /// <summary>Writes an id as 16 big-endian bytes.</summary>
     public static void WriteRaw(RdbOutput output, StreamId id)
     {
         Span<byte> bytes = stackalloc byte[IdLength];

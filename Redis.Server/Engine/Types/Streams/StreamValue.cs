@@ -3,9 +3,9 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A stream and its consumer groups. Entries are ordered by id and packed into nodes exactly as in Redis, so that the
-/// same commands produce the same DUMP payload. Unlike other collections, a stream is not deleted when it becomes
-/// empty.
+/// A stream and its consumer groups. Entries are ordered by id and packed into nodes (listpacks of consecutive entries)
+/// exactly as in Redis, so that the same commands produce the same DUMP payload. Unlike other collections, a stream is
+/// not deleted when it becomes empty.
 /// </summary>
 internal sealed class StreamValue : RedisObject
 {
@@ -21,7 +21,8 @@ internal sealed class StreamValue : RedisObject
     private int _count;
     private long _nodeBytes;
 
-    // Counts the nodes removed so far. A saved position is valid only while this count is unchanged.
+    // Counts the nodes removed so far. A bookmark (the saved position of an entry) is valid only while this count is
+    // unchanged.
     private long _removedNodeCount;
 
     public StreamValue()
@@ -31,6 +32,7 @@ internal sealed class StreamValue : RedisObject
         _groups = new NameTable<StreamGroup>();
     }
 
+    /// <summary>Creates a copy-on-write copy.</summary>
     private StreamValue(StreamValue other)
     {
         other._blocks.Share();
@@ -66,7 +68,9 @@ internal sealed class StreamValue : RedisObject
     /// <summary>How many entries were ever added.</summary>
     public long EntriesAdded { get; set; }
 
-    /// <summary>The state of idempotent producers, or null if there is none.</summary>
+    /// <summary>
+    /// The deduplication state of XADD IDMP (each producer's recent idempotency ids), or null if there is none.
+    /// </summary>
     public StreamProducers? Producers { get; private set; }
 
     /// <summary>Nodes in which the entries are packed.</summary>
@@ -101,7 +105,7 @@ internal sealed class StreamValue : RedisObject
     /// <summary>Returns <see cref="Producers"/>, creating it if needed.</summary>
     public StreamProducers GetOrCreateProducers() => Producers ??= new StreamProducers(_memory);
 
-    /// <summary>An empty stream with the configured limits for producers.</summary>
+    /// <summary>An empty stream with the configured limits for XADD IDMP.</summary>
     public static StreamValue Create(DataOptions options)
     {
         StreamValue stream = new();
@@ -150,7 +154,10 @@ internal sealed class StreamValue : RedisObject
         return true;
     }
 
-    /// <summary>Trims the oldest entries, adds their ids to the optional list, and returns their number.</summary>
+    /// <summary>
+    /// Trims the oldest entries, adds their ids to <paramref name="removed"/>, and returns their number. The list is
+    /// optional, except with ACKED.
+    /// </summary>
     public long Trim(in StreamTrim rule, List<StreamId>? removed = null)
     {
         int before = _count;
@@ -173,7 +180,8 @@ internal sealed class StreamValue : RedisObject
     {
         StreamBookmark saved = group.LastDeliveredBookmark;
         if (!group.LastDeliveredId.TryNext(out StreamId first))
-            return Range(StreamId.Max, StreamId.Min);
+            return Range(StreamId.Max, StreamId.Min); // an empty range
+        // Resume from the group's bookmark if it is still valid. Otherwise search for the first undelivered entry.
         return saved.Id == group.LastDeliveredId && saved.RemovedNodeCount == _removedNodeCount
             && _nodes.IsAt(saved.NodePosition, saved.Node)
             ? new StreamCursor(_nodes, first, saved) : Range(first, StreamId.Max);
@@ -222,6 +230,7 @@ internal sealed class StreamValue : RedisObject
             return 0;
         if (id == LastId || (_count == 0 && id < LastId))
             return EntriesAdded;
+        // If no entry was deleted from the middle, the count is also known for ids up to the first entry's.
         bool hasNoGaps = MaxDeletedId == StreamId.Min || MaxDeletedId < FirstId;
         return id > LastId || !hasNoGaps || id > FirstId ? StreamGroup.UnknownCount
             : id == FirstId ? EntriesAdded - _count + 1
@@ -281,6 +290,10 @@ internal sealed class StreamValue : RedisObject
         AddMetadata(ref digest.Value);
     }
 
+    /// <summary>
+    /// Adds up to <paramref name="count"/> entries to the digest, and returns about how many bytes were hashed.
+    /// <paramref name="next"/> is the id at which to continue; null at the end.
+    /// </summary>
     private int AddEntries(ref Digest digest, StreamId first, int count, out StreamId? next)
     {
         long bytes = 0;
@@ -395,6 +408,10 @@ internal sealed class StreamValue : RedisObject
         _nodeBytes += node.MemoryBytes;
     }
 
+    /// <summary>
+    /// Removes whole nodes from the start, and then single entries. A negative MaxLength means trimming by MINID, and a
+    /// Limit of 0 means no limit.
+    /// </summary>
     private void TrimAll(in StreamTrim rule, List<StreamId>? removed)
     {
         int before = _count;
@@ -416,7 +433,7 @@ internal sealed class StreamValue : RedisObject
                 continue;
             }
 
-            // With a reference policy other than KEEPREF, Redis trims entry by entry even with ~.
+            // Approximate trimming (~) removes only whole nodes. As in Redis, that holds only with KEEPREF.
             if (!rule.IsApproximate || rule.References != StreamReferences.Keep)
                 TrimWithin(rule, removed);
             break;

@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>REPLICAOF and SLAVEOF, which make the whole cluster a replica of a Redis, or a master again.</summary>
+/// <summary>
+/// REPLICAOF and SLAVEOF, which make the whole cluster a replica of an upstream Redis (the "source"), or a master
+/// again. They go through the Raft log, so all nodes agree on the source.
+/// </summary>
 internal static class ReplicaOfCommands
 {
     private const CommandFlags Flags =
@@ -22,7 +25,7 @@ internal static class ReplicaOfCommands
             return;
         }
 
-        if (context.Slots is not null)
+        if (context.Slots is not null) // the cluster is sharded
         {
             context.Reply.Error(
                 "ERR this group has only a part of the slots: run REPLICAOF first, then share the slots"u8);
@@ -33,6 +36,7 @@ internal static class ReplicaOfCommands
             return;
 
         string host = ByteText.Decode(args[1]);
+        // An empty StopReason means that replication is still running.
         if (state.Source is { StopReason: "" } source && source.Port == port
             && string.Equals(source.Host, host, StringComparison.OrdinalIgnoreCase))
         {
