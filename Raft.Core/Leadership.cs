@@ -4,7 +4,7 @@ namespace Raft.Core;
 /// <remarks>
 /// Every AppendEntries and InstallSnapshot request carries the current round number, which the reply echoes. A reply
 /// with round N therefore proves that the peer followed this leader after round N began. Reads, leases, flow control
-/// and quiescence all rely on this.
+/// and quiescence (suspending heartbeats while the cluster is idle) all rely on this.
 /// </remarks>
 internal sealed class Leadership
 {
@@ -12,6 +12,8 @@ internal sealed class Leadership
 
     private readonly TimeSpan[] _roundBegan = new TimeSpan[RememberedRounds];
     private readonly List<Peer> _peers = [];
+
+    // Scratch space for quorum computations, with one element per voter. Its length is thus the number of voters.
     private long[] _quorumValues = [];
     private long _broadcastRound;
     private bool _isVoter;
@@ -52,7 +54,7 @@ internal sealed class Leadership
     /// <summary>Whether any non-voter is to be promoted once it has caught up.</summary>
     public bool HasPendingVoters { get; private set; }
 
-    /// <summary>Whether the configuration contains a witness.</summary>
+    /// <summary>Whether the configuration contains a witness, a member that votes but stores no data.</summary>
     public bool HasWitnesses { get; private set; }
 
     /// <summary>Members that an operator demoted. They are not promoted automatically.</summary>
@@ -61,14 +63,14 @@ internal sealed class Leadership
     /// <summary>Whether this server is the only voter, and so is a majority by itself.</summary>
     public bool IsSoleVoter => _isVoter && _quorumValues.Length == 1;
 
-    /// <summary>Whether this server and another one are a majority.</summary>
+    /// <summary>Whether this server and the given peer together are a majority.</summary>
     public bool IsMajorityWith(Peer peer) =>
         _isVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_quorumValues.Length) <= 2;
 
     /// <summary>
-    /// Returns the last index sent to any voter. Syncing the leader's log beyond that index cannot advance the commit
-    /// index yet. If there are witnesses, returns <paramref name="last"/>, the end of the log: a witness is sent an
-    /// entry only after the leader has synced it.
+    /// Returns the highest index sent to any voter, which is how far the leader needs to sync its own log. Syncing
+    /// beyond that index cannot advance the commit index yet. If there are witnesses, returns <paramref name="last"/>,
+    /// the end of the log: a witness is sent an entry only after the leader has synced it.
     /// </summary>
     public long SentToVoter(long last)
     {
@@ -78,6 +80,7 @@ internal sealed class Leadership
         long sent = 0;
         foreach (Peer peer in _peers)
         {
+            // Next does not advance when a probe is sent, so assume that the probe carried the whole log.
             long through = peer is { State: PeerState.Probe, IsProbeSent: true } ? last : peer.Next - 1;
             sent = peer.IsVoter && through > sent ? through : sent;
         }

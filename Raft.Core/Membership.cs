@@ -3,7 +3,9 @@ namespace Raft.Core;
 /// <summary>
 /// Membership changes: one voter at a time, so that the majorities of consecutive configurations overlap (thesis,
 /// sections 4.1 and 4.2), or several through joint consensus (section 4.3). A change takes effect when it is appended,
-/// and the next one may begin once it is committed.
+/// and the next change may begin once the previous one is committed. A member is added as a non-voter. On promotion,
+/// the configuration records its store id, a random id of its data directory that later reveals a wiped disk. A
+/// non-voter's store id is 0. A witness is a member that votes but stores no data.
 /// </summary>
 internal sealed class Membership(RaftState state)
 {
@@ -35,6 +37,8 @@ internal sealed class Membership(RaftState state)
     {
         EntryId first = new(1, 1);
         byte[] payload = founders.Encode();
+
+        // Is the log's first entry, not yet compacted, already this configuration?
         if (state.Holds(first) && state.Log.Base == EntryId.None
             && state.Log.Slice(1, 1, long.MaxValue).Span[0].Payload.Span.SequenceEqual(payload))
         {
@@ -82,6 +86,7 @@ internal sealed class Membership(RaftState state)
         Append(alone.With(new Member(state.NodeId, IsVoter: true, address, state.StoreId)));
     }
 
+    /// <summary>Adds a non-voter. The id of a current or former member cannot be used again.</summary>
     public ProposeResult Add(int nodeId, string address, MemberRole role, out EntryId id)
     {
         id = default;
@@ -138,6 +143,7 @@ internal sealed class Membership(RaftState state)
             return ProposeResult.InvalidChange;
         }
 
+        // Prevents PromoteCaughtUp from promoting the member again.
         state.Leadership!.Demoted.Add(nodeId);
         id = Append(state.Configuration.With(voter with { IsVoter = false, StoreId = 0 }));
         return ProposeResult.Accepted;
@@ -244,8 +250,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Whether a peer can be promoted: it responds, has reached its catch-up target, and has been sent all committed
-    /// entries.
+    /// Whether a peer can be promoted: it responds, has reached the index that ends its current catch-up round, and has
+    /// been sent all committed entries.
     /// </summary>
     private bool IsCaughtUp(Peer peer) =>
         peer is { State: PeerState.Replicate, IsDisconnected: false }
@@ -282,6 +288,7 @@ internal sealed class Membership(RaftState state)
 
             if (state.Now - peer.CatchUpBegan >= state.Options.ElectionTimeout)
             {
+                // The round took too long, so the peer may be far behind again.
                 peer.BeginCatchUpRound(state.Log.Last.Index, state.Now);
             }
             else if (IsChangeAllowed)
@@ -295,7 +302,9 @@ internal sealed class Membership(RaftState state)
         return false;
     }
 
-    /// <summary>Whether the configuration has a voter that stores the data and is not known to be wiped.</summary>
+    /// <summary>
+    /// Whether the configuration has a voter that stores the data and is not known to have lost its disk.
+    /// </summary>
     private bool HasEligibleLeader(ClusterConfiguration configuration) => configuration.Members.Any(
         member => member.IsFullVoter && state.Leadership!.Find(member.Id) is not { IsWiped: true });
 

@@ -2,7 +2,11 @@ using System.Buffers.Binary;
 
 namespace Raft.Storage;
 
-/// <summary>Reads and validates the records of one segment through a fixed-size buffer.</summary>
+/// <summary>
+/// Reads and validates the records of one log segment file through a fixed-size buffer (the window). Each record header
+/// stores its own position (segment number and offset), so a scan can find records after a damaged one. <c>salt</c>
+/// seeds the checksums. It is 0 in a new file, and non-zero in a file recycled from an old segment.
+/// </summary>
 internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte[]? buffer = null)
 {
     /// <summary>The size of the buffer.</summary>
@@ -74,6 +78,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
                 continue;
             }
 
+            // The candidate is invalid. Count the bytes that were checksummed in vain.
             effort += LogRecord.TryRead(At(offset, LogRecord.HeadSize), new LogPosition(segment, (uint)offset),
                 out LogRecord claimed)
                 ? Math.Min(claimed.Size, _length)
@@ -90,12 +95,14 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     /// <summary>Returns the next offset with a header that stores its own position, or the file's length.</summary>
     private long NextCandidate(long offset)
     {
+        // In a header, the offset and the segment number follow the checksum and the payload length.
         const int offsetAt = 8;
         const int segmentAt = offsetAt + sizeof(uint);
         Span<byte> ours = stackalloc byte[sizeof(uint)];
         BinaryPrimitives.WriteUInt32LittleEndian(ours, segment);
         while (offset + LogRecord.HeadSize <= _length)
         {
+            // Move the window here if necessary, then search all of it for this segment's number.
             _ = At(offset, LogRecord.HeadSize);
             ReadOnlySpan<byte> bytes = _window.AsSpan((int)(offset - _windowStart).._windowLength);
             if (bytes.Length < LogRecord.HeadSize)
@@ -104,6 +111,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
             int found = bytes[segmentAt..].IndexOf(ours);
             if (found < 0)
             {
+                // Continue with an overlap, because the number may straddle the end of the window.
                 offset += bytes.Length - segmentAt - sizeof(uint) + 1;
                 continue;
             }
@@ -121,6 +129,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
         return _length;
     }
 
+    /// <summary>Returns the offset of the next non-zero byte, or the file's length.</summary>
     private long NextContent(long offset)
     {
         while (offset < _length)
@@ -156,6 +165,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
         return crc;
     }
 
+    /// <summary>Returns bytes of the file, refilling the window if necessary; fewer at the end of the file.</summary>
     private ReadOnlySpan<byte> At(long offset, int count)
     {
         if (offset < _windowStart || offset + count > _windowStart + _windowLength)

@@ -41,8 +41,8 @@ internal sealed class Wakeup : IDisposable
         if (!hasWork() && Sleep(milliseconds))
             return true;
 
-        // There is work, or the wait timed out. If a signal arrived at the same moment, consume its event so that the
-        // next wait blocks.
+        // There is work, or the wait timed out. If Signal has cleared the flag meanwhile, it also sets the event.
+        // Consume that event, or the next wait would return at once.
         bool isSignalled = Interlocked.Exchange(ref _isSleeping, 0) == 0;
         if (isSignalled)
             Sleep(Timeout.Infinite);

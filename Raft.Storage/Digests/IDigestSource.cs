@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>The digest of a member's state.</summary>
+/// <summary>The digest (hash) of a member's state. Members compare digests to detect divergence.</summary>
 /// <param name="Version">Identifies the code that computed it. Only digests of equal versions are compared.</param>
 /// <param name="Value">Is equal on all members that have applied the same entries.</param>
 /// <param name="Cost">The time that was spent computing it, which determines the pause until the next one.</param>
@@ -25,8 +25,9 @@ public interface IDigestSource
     TimeSpan Interval { get; }
 
     /// <summary>
-    /// Captures the state, on the apply loop. The digest may be computed later, but must not see later entries. It must
-    /// not depend on anything local to the node, nor on whether the state was loaded from a snapshot.
+    /// Captures the current state and computes its digest. Called on the thread that applies entries. The computation
+    /// may finish later, but must not see the effects of later entries. The digest must not depend on anything local to
+    /// the node, nor on whether the state was loaded from a snapshot.
     /// </summary>
     /// <param name="done">
     /// Receives the digest, or null if there is none. Call it exactly once, on any thread, but not under the consensus

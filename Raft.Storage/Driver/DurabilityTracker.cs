@@ -35,6 +35,8 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
 
         (int Node, long Match)[] members =
             [(server.NodeId, log.Durable.Index), .. server.Status().Peers.Select(peer => (peer.Id, peer.Match))];
+
+        // The HeldReply frame: the number of members (4 bytes), then each member's id (4) and match index (8).
         queue.Append(PeerCodec.HeaderSize + 4 + (members.Length * (4 + 8)), members, static (span, in m) =>
         {
             ByteWriter writer = PeerCodec.Begin(span, PeerFrame.HeldReply).Put(m.Length);
@@ -56,6 +58,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
         _matchIndexes = members;
     }
 
+    /// <summary>Asks the leader (0 if unknown) for its match indexes, unless a request is outstanding.</summary>
     private void Request(int leader)
     {
         long now = time.Milliseconds();

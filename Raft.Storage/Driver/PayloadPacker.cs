@@ -4,11 +4,12 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Copies payloads out of the network's buffers, once. The log, the disk, the links and the state machine then share
-/// that copy. Used under the consensus lock.
+/// Copies entry payloads out of the network's reused buffers, once, into reference-counted blocks. The log, the disk
+/// writer, the peer connections and the state machine then share that copy. Used under the consensus lock.
 /// </summary>
 /// <param name="isPooled">
-/// Whether to copy into pooled blocks. If not, a state machine may keep a payload for ever.
+/// Whether to copy into pooled blocks. If false, each payload gets its own array, which a state machine may keep
+/// indefinitely.
 /// </param>
 internal sealed class PayloadPacker(bool isPooled)
 {
@@ -16,14 +17,15 @@ internal sealed class PayloadPacker(bool isPooled)
     private PayloadBlock? _block;
 
     /// <summary>
-    /// Copies bytes. A pooled copy is valid until <see cref="ReleaseFullBlocks"/>, unless its block is retained.
+    /// Copies bytes. A pooled copy is valid until <see cref="ReleaseFullBlocks"/>, unless the caller takes a reference
+    /// to its block.
     /// </summary>
     public ReadOnlyMemory<byte> Pack(ReadOnlySpan<byte> bytes) =>
         isPooled ? BlockFor(bytes.Length).Append(bytes) : bytes.ToArray();
 
     /// <summary>
-    /// Copies the payloads of a request, because the log keeps them. No copy is needed if the frame's buffer is not
-    /// reused (<paramref name="mayKeepFrame"/>).
+    /// Replaces the payloads of a received request with copies, because the log keeps them. No copy is needed if
+    /// <paramref name="mayKeepFrame"/> says that the buffer of the network message will not be reused.
     /// </summary>
     public AppendRequest Pack(in AppendRequest request, bool mayKeepFrame)
     {
@@ -52,8 +54,8 @@ internal sealed class PayloadPacker(bool isPooled)
     }
 
     /// <summary>
-    /// Releases this packer's references to full blocks. Called after each input to Raft; by then, whoever still needs
-    /// a copy has retained its block.
+    /// Releases this packer's references to full blocks. Called after each input to Raft; by then, any component that
+    /// still needs a payload holds its own reference to the block.
     /// </summary>
     public void ReleaseFullBlocks()
     {

@@ -32,7 +32,8 @@ public static class AcceptLoop
             }
             catch (SocketException exception)
             {
-                // The process is out of descriptors, or the client has aborted. The listener still works.
+                // The process is out of descriptors, or the client has aborted. The listener still works. Retry the
+                // first failure at once, and pause before further retries.
                 if (failures++ == 0)
                 {
                     logger.LogWarning("Could not accept a connection: {Reason}", exception.Message);

@@ -6,7 +6,10 @@ using System.Runtime.InteropServices;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>A plain socket that a <see cref="SocketLoop"/> serves, with one system call per receive or send.</summary>
+/// <summary>
+/// An unencrypted connection that is driven by a <see cref="SocketLoop"/> (an epoll thread), with one system call per
+/// receive or send.
+/// </summary>
 /// <remarks>
 /// <see cref="Transport.Reader"/> and <see cref="SendAsync"/> call the socket directly. The pipes are created only for
 /// callers that ask for them.
@@ -82,9 +85,9 @@ internal sealed partial class EpollTransport : Transport
                 int received = Receive(buffer.Span);
                 if (received >= 0)
                 {
-                    // After a short read the socket is empty, and epoll reports the next data. Stay readable in two
-                    // cases: after a full read, more data may be waiting; and after the stream has ended, epoll does
-                    // not report the end again.
+                    // After a short read the socket is empty, and epoll reports the next data. Set the flag again, so
+                    // that the next call reads without waiting, in two cases: after a full read, more data may be
+                    // waiting; and after the stream has ended, epoll does not report the end again.
                     if (received == buffer.Length || _hasEnded)
                         _readable.Set();
 
@@ -111,7 +114,7 @@ internal sealed partial class EpollTransport : Transport
         if (Interlocked.Exchange(ref _isClosed, 1) != 0)
             return;
 
-        _socket.Dispose(); // before the slot is freed, so that its next owner gets none of this socket's events
+        _socket.Dispose(); // before Unregister, so that a socket that reuses the key's slot gets no stale events
         _loop.Unregister(Key);
 
         // Pending operations fail on another thread, because the caller may hold a lock.

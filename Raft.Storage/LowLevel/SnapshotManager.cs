@@ -8,12 +8,12 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// <para>
 /// Taking: the state is captured on the apply loop, written to a temporary file, synced and renamed. Only then may Raft
-/// discard the entries that it covers. A failure costs nothing but the attempt, which is repeated after a pause.
+/// discard the entries that it covers. A failed attempt changes nothing, and is repeated after a pause.
 /// </para>
 /// <para>
-/// Installing: the received file is verified before it replaces the node's own, so a damaged one changes nothing. It is
-/// then loaded, and the installation is reported to Raft in the same step (one input under the consensus lock) that
-/// moves the applied index to the snapshot's last entry.
+/// Installing: the received file is verified before it replaces the node's own, so a damaged one changes nothing. The
+/// file is then loaded. Finally, a single step reports the installation to Raft and moves the applied index to the
+/// snapshot's last entry. A "step" is one call into the Raft server under the consensus lock.
 /// </para>
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
@@ -90,9 +90,10 @@ public sealed class SnapshotManager
     public long ReceivedCount { get; private set; }
 
     /// <summary>
-    /// Returns the index after which a reader outside the cluster, such as an archiver, still needs the entries. They
-    /// survive compaction while they take at most half of the log's limit, and an automatic snapshot is postponed for
-    /// them as for a lagging follower. Beyond that they are discarded, so a slow reader never fills the disk.
+    /// Returns the index after which a reader outside the cluster, such as an archiver, still needs the entries. These
+    /// entries survive compaction while they take at most half of the log's size limit. An automatic snapshot is also
+    /// postponed for them, as for a lagging follower. Beyond those limits they are discarded, so a slow reader never
+    /// fills the disk.
     /// </summary>
     public Func<long>? RetainAfter { get; set; }
 
@@ -165,7 +166,7 @@ public sealed class SnapshotManager
             return false;
 
         if (_replica.Digests.IsDiverged)
-            return false; // the snapshot on disk and the log may still give the right state
+            return false; // this state differs from the majority's; the old snapshot and log may be right
 
         long size = _replica.Files!.Log!.FileSize;
         return _options.SnapshotInterval is { } interval
@@ -182,6 +183,9 @@ public sealed class SnapshotManager
             return false;
 
         long limit = _replica.Disk.LogLimit;
+
+        // A log that is over its limit, and has grown by a quarter of the limit, cannot wait. Otherwise wait until the
+        // leader grants this member its turn (Rotation).
         return (size > limit && growth > limit / 4) || (growth >= interval && _replica.Rotation!.TryAcquire());
     }
 
@@ -193,13 +197,16 @@ public sealed class SnapshotManager
     private bool ExceedsLimit(long size)
     {
         long limit = _replica.Disk.LogLimit;
+
+        // If free disk space has lowered the limit below the configured one, allow only a quarter more.
         long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferLimitFactor * limit;
         return size > limit && MayRetry()
             && (size > hardLimit || !_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false));
     }
 
     /// <summary>
-    /// Within a step: whether <see cref="RetainAfter"/> asks for more than compaction is likely to keep.
+    /// Within a step: whether <see cref="RetainAfter"/> asks for more than compaction is likely to keep, estimated as a
+    /// third of the log's entries.
     /// </summary>
     private bool IsReaderLagging()
     {
@@ -217,7 +224,7 @@ public sealed class SnapshotManager
 
     /// <summary>
     /// Whether a snapshot may be attempted now. After a failure there is a pause, which ends early if the state has
-    /// shrunk, because the snapshot may now fit on the disk.
+    /// shrunk by a sixteenth, because the snapshot may now fit on the disk.
     /// </summary>
     private bool MayRetry() => ConsecutiveFailures == 0 || _time.Milliseconds() > Volatile.Read(ref _retryAt)
         || _format.MaxSnapshotBytes < _sizeAtFailure / 16 * 15;
@@ -247,6 +254,8 @@ public sealed class SnapshotManager
     {
         EntryId last = _loop.LastApplied;
         ClusterConfiguration members = _replica.ConfigurationAt(last.Index);
+
+        // The configuration is empty if the node has stopped.
         if ((members.UsedIds.Count == 0 ? Stopped : GetBlockedReason()) is { } obstacle)
         {
             End(done, obstacle);
@@ -376,6 +385,9 @@ public sealed class SnapshotManager
     {
         SnapshotId id = snapshot.Id;
         _loop.IsInstallingSnapshot = true;
+
+        // If this node's state differs from the majority's, a snapshot of it that is still being written must not
+        // replace the leader's.
         Store.IsLocalSnapshotObsolete = _replica.Digests.IsDiverged;
         _format.OnInstallStarted();
         if (id.Size == 0)
@@ -386,7 +398,10 @@ public sealed class SnapshotManager
             EndInstall(id, VerifyAndLoad(id));
     }
 
-    /// <summary>A witness receives no file. It writes one of its own, with the metadata and its empty state.</summary>
+    /// <summary>
+    /// A witness (a member that votes but stores no data) receives no file. It writes one of its own, with the metadata
+    /// and its empty state.
+    /// </summary>
     private RaftSnapshot StoreMetadata(RaftSnapshot snapshot)
     {
         SnapshotCapture capture = _format.Capture(snapshot.Id.Last, snapshot.Time, snapshot.Configuration);
@@ -451,7 +466,8 @@ public sealed class SnapshotManager
                 return;
             }
 
-            // Reads resume only after the proposals that the snapshot holds have been failed, and before later entries.
+            // First fail this node's pending proposals that the snapshot may include, since their results are unknown.
+            // Then let reads resume, before any later entry is applied.
             _replica.FailProposalsInSnapshot(id.Last, _format.Proposals);
             _loop.Enqueue(() => _loop.IsInstallingSnapshot = false);
             server.SnapshotInstalled(id);

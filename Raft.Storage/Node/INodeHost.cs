@@ -16,8 +16,8 @@ internal interface INodeHost : IPeerReceiver
     Task<NodeAnswer> HandleRequestAsync(MembershipFrame request);
 
     /// <summary>Called when an admitted peer has connected.</summary>
-    /// <param name="from">The peer.</param>
-    /// <param name="back">The send queue of that connection.</param>
+    /// <param name="from">The peer's node id.</param>
+    /// <param name="back">The queue for sending to the peer over that connection.</param>
     void Connected(int from, SendQueue back);
 
     /// <summary>Called when an admitted peer's connection has ended.</summary>

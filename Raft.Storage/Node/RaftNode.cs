@@ -22,6 +22,9 @@ public static class RaftNode
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(stateMachine);
         options.Validate();
+
+        // Disk is null for the real disk. Precompile the election code, so that the first failover is not slowed by the
+        // JIT compiler.
         if (options.Disk is null)
             JitWarmUp<TResult>.Begin();
 
@@ -70,7 +73,7 @@ public static class RaftNode
 
 /// <summary>
 /// A member of a Raft cluster that replicates a state machine. A proposal is acknowledged once a majority has synced it
-/// to disk. Leader and followers both accept proposals and reads. All members are thread-safe.
+/// to disk. Leader and followers both accept proposals and reads. All methods and properties are thread-safe.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
@@ -136,8 +139,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     public bool IsLeader => _member.State.Role == RaftRole.Leader;
 
     /// <summary>
-    /// Whether this node is a member that awaits no promotion, reaches the leader, and has caught up since the last
-    /// election. Never blocks.
+    /// Whether this node is a member, is not waiting to be promoted to voter, reaches the leader, and has caught up
+    /// since the last election. Never blocks.
     /// </summary>
     public bool IsReady => _membership.Cluster.Readiness.NotReadyReason is null;
 
@@ -152,13 +155,18 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal NodeMember Member => _member;
 
+    /// <summary>Whether the node has stopped while the state machine was still running.</summary>
     internal bool WasAbandoned => _loop.IsAbandoned;
 
+    /// <summary>False for a witness, a member that votes but stores no data.</summary>
     internal bool HasState => _options.Role != MemberRole.Witness;
 
     internal TimeProvider TimeProvider => _options.TimeProvider;
 
-    /// <summary>Completes at the first call that needs the node to be open.</summary>
+    /// <summary>
+    /// Completes at the first call that needs a running node. A hosted node is then opened even if its host has not
+    /// started yet.
+    /// </summary>
     internal Task FirstCall => _firstCall.Task;
 
     /// <summary>Proposes an entry. A follower forwards it to the leader.</summary>
@@ -257,6 +265,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 return;
             }
 
+            // 0 selects the most up-to-date voter.
             _ = _membership.Cluster.TransferLeadershipAsync(0); // refused while an earlier attempt is in progress
         }
         while (await MayRetryAsync(deadline).ConfigureAwait(false));
@@ -311,6 +320,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             // A peer reported the removal before the leader's reply arrived, and that report has stopped this node.
         }
 
+        // Without an exception, this is an orderly stop.
         _member.Fail(null);
     }
 
@@ -327,8 +337,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>
     /// Makes this node the only member, after the majority is permanently lost. Its whole log becomes committed, and
     /// writes that only the lost nodes had are gone. Those nodes must never return; new ones join with empty
-    /// directories. If several nodes remain, choose the one with the most recent log (<see cref="Status"/>). If its
-    /// state differed from the majority's, restart it first: otherwise the wrong state in memory becomes the cluster's.
+    /// directories. If several nodes remain, choose the one with the most recent log (<see cref="Status"/>). If a
+    /// comparison (<see cref="CompareStatesAsync"/>) found that node's state to differ from the majority's, restart the
+    /// node first. Otherwise its wrong in-memory state becomes the cluster's.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster.</exception>
@@ -342,6 +353,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         {
             if (!isMember)
             {
+                // The callback runs only once the node belongs to a cluster, so retry until it has run.
                 _member.Step(server =>
                 {
                     isMember = true;
@@ -415,8 +427,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
-    /// Compares the digests of all nodes' states at one entry now (<see cref="IStateMachine{TResult}.CaptureDigest"/>).
-    /// A node that differs from the majority stops serving until it has reloaded its state from the leader.
+    /// Compares the digests (hashes) of all nodes' states now, taken at the same log index
+    /// (<see cref="IStateMachine{TResult}.CaptureDigest"/>). A node that differs from the majority stops serving until
+    /// it has reloaded its state from the leader.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <returns>Inconclusive without a leader, without digests, or while a member runs an older release.</returns>
@@ -454,6 +467,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             ReplicaFiles files = _options.OpenFiles();
             _member.Replica.Open(files);
             _loop.Open(files);
+
+            // The callback tells whether the state machine is still in its initial state.
             _membership.Resume(() => !_loop.Snapshots.HasLoaded && _stateMachine is not IDurableStateMachine<TResult>);
             _network.Listen();
             _joining = Task.Run(_membership.RunAsync);
@@ -555,7 +570,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         $"An entry of {payload.Length} bytes is larger than MaxEntryBytes, {_options.Raft.MaxEntryBytes}.",
         nameof(payload));
 
-    /// <summary>Copies a payload, and adds the token header if it needs one.</summary>
+    /// <summary>
+    /// Copies a payload, and prefixes the header with the idempotency token if there is one. A payload without a token
+    /// that happens to begin like such a header is escaped.
+    /// </summary>
     private byte[] Encode(ReadOnlySpan<byte> payload, Guid? token)
     {
         if (payload.Length > _options.Raft.MaxEntryBytes)

@@ -3,10 +3,11 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// Verifies a state machine that has a digest, after a <see cref="RaftTestCluster{TResult}"/> has stopped. A new
-/// instance of the state machine replays the entries, and its digest must match each node's final state at that node's
-/// last entry. A second instance restores a snapshot of the replayed state, and must then have the same digest. Neither
-/// check depends on timing or on a majority.
+/// Checks that a state machine is deterministic, after a <see cref="RaftTestCluster{TResult}"/> has stopped. The state
+/// machine must provide a digest (a hash of its state). A new instance replays the recorded entries. When it reaches
+/// the last entry that a node applied, its digest must equal that node's final digest. A second instance restores a
+/// snapshot of the replayed state, and must then have the same digest. Neither check depends on timing or on a
+/// majority.
 /// </summary>
 internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>> create)
 {
@@ -23,7 +24,8 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
         if (options.Role == MemberRole.Witness)
             return null;
 
-        // A second instance of a durable state machine would share the database of the first.
+        // A durable state machine (one with its own database) is not checked, because the replaying instance would
+        // share that database.
         bool isChecked = options.DigestInterval > TimeSpan.Zero && options.SkippedEntries.Count == 0
             && machine is not IDurableStateMachine<TResult> && CaptureDigest(machine) is not null;
         _cannotReplay |= !isChecked;
@@ -39,6 +41,7 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
             if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
+            // WasAbandoned: the node stopped while its state machine was still running.
             if (node.Completion.IsFaulted || node.WasAbandoned)
                 _cannotReplay = true;
             else if (!_cannotReplay && node.HasState && DigestOf(machine) is { } digest)
@@ -82,8 +85,8 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
     {
         lock (_lock)
         {
-            // After a forced recovery, nodes may have applied different entries at one index, so there is no single log
-            // to replay.
+            // After a forced recovery (one node continues without the lost majority), nodes may have applied different
+            // entries at one index, so there is no single log to replay.
             if (!_entries.TryAdd(entry.Index, entry with { Payload = entry.Payload.ToArray() }))
                 _cannotReplay |= _entries[entry.Index].Id != entry.Id;
         }

@@ -9,7 +9,8 @@ public interface IRaftSerializer
     /// <summary>Writes a value.</summary>
     /// <typeparam name="T">The declared type of the value.</typeparam>
     /// <param name="destination">
-    /// The stream to write to. Nothing is written after the value. It might not be seekable.
+    /// The stream to write to, which might not be seekable. It holds nothing after the value, so the value needs no
+    /// length prefix or terminator.
     /// </param>
     /// <param name="value">The value.</param>
     void Serialize<T>(Stream destination, T value);

@@ -99,7 +99,7 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
     private static bool IsConnectionFailure(Exception exception) =>
         exception is IOException or SocketException or ObjectDisposedException;
 
-    /// <summary>A stream wraps the socket's error in a longer message.</summary>
+    /// <summary>The socket's own error message, if there is one. A stream wraps it in a longer message.</summary>
     private static string ReasonOf(Exception exception) =>
         (exception.InnerException as SocketException ?? exception).Message;
 

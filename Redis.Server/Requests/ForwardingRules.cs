@@ -4,15 +4,22 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Subjects forwarded and queued writes to the same checks as the writes of the leader's own clients:
-/// <see cref="WriteAdmission"/>, and <see cref="LegacyWatchCheck"/> for a transaction whose log entry does not include
-/// its watched keys.
+/// Checks a write just before the leader appends it, if a follower forwarded the write or it waited in the leader's
+/// queue. Such a write gets the same checks as any other: disk space and memory (<see cref="WriteAdmission"/>), and
+/// WATCH. Normally a transaction's log entry includes its watched keys. While the group has members of an old release,
+/// it does not ("uncarried watches"), and the leader checks those keys instead (<see cref="LegacyWatchCheck"/>).
 /// </summary>
 internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmission writeAdmission)
     : IProposalAdmission<Proposer>
 {
+    /// <summary>
+    /// On a follower: builds the WATCH condition that is sent to the leader with a transaction. Returns false to abort
+    /// the transaction, because a watched key has already changed.
+    /// </summary>
     public bool TryGetCondition(in Proposer waiter, bool wasSent, out IProposalCondition? condition)
     {
+        // ConditionOf returns null if a watched key has changed. A proposal that was sent before may already be in the
+        // leader's log, so it cannot be aborted here. It is resent with a condition that always fails.
         condition = waiter.UncarriedWatches is not { } watches ? null
             : watchCheck.ConditionOf(watches) ?? (wasSent ? WatchCondition.Unmet : null);
         return condition is not null || waiter.UncarriedWatches is null;
@@ -21,11 +28,13 @@ internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmissio
     public IProposalCondition ReadCondition(ReadOnlyMemory<byte> bytes, out int length) =>
         WatchCondition.Read(bytes.Span, out length);
 
+    /// <summary>On the leader: checks the condition that a follower sent, if any, then disk space and memory.</summary>
     public ProposalRefusal Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
         condition is WatchCondition watched && !watchCheck.AreUnchanged(watched, server, log) ? ProposalRefusal.Aborted
             : writeAdmission.Check(payload);
 
+    /// <summary>On the leader: checks the watched keys of a queued transaction from one of its own clients.</summary>
     public ProposalRefusal Admit(RaftServer server, RaftLog log, in Proposer waiter) =>
         waiter.UncarriedWatches is { } watches && !watchCheck.AreUnchanged(watches, server, log)
             ? ProposalRefusal.Aborted : ProposalRefusal.None;

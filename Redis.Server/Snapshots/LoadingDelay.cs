@@ -2,10 +2,14 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>Simulates key-load-delay: slows loading by some microseconds for each key. Not thread-safe.</summary>
+/// <summary>
+/// Implements Redis's testing option key-load-delay, which slows the loading of a snapshot by <c>delay</c> microseconds
+/// per key. Not thread-safe.
+/// </summary>
 internal sealed class LoadingDelay(Func<double> delay)
 {
-    // A sleep takes at least about a millisecond, so shorter delays are accumulated.
+    // A sleep takes at least about a millisecond, so shorter delays are accumulated in _owed. Both values are in
+    // microseconds.
     private const double ShortestSleep = 1000;
 
     private double _owed;

@@ -3,8 +3,9 @@ using System.Globalization;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// The subcommand <c>local-cluster</c>: starts the nodes of one or more groups as processes on this machine, forms the
-/// cluster unless it exists from an earlier run, and reports changes until Ctrl-C.
+/// The subcommand <c>local-cluster</c>: starts the nodes of one or more Raft groups (shards) as processes on this
+/// machine, forms the cluster unless it exists from an earlier run, and reports node exits and role changes until
+/// Ctrl-C.
 /// </summary>
 internal sealed class LocalCluster : IDisposable
 {
@@ -87,7 +88,7 @@ internal sealed class LocalCluster : IDisposable
             foreach (LocalNode node in group.Nodes)
             {
                 RaftInfo? info = node.QueryInfo();
-                changes.Observe(node.Number, info); // records what the table shows
+                changes.Observe(node.Number, info); // so that Monitor reports only later changes
                 _output.WriteLine(
                     $"{node.Number,-5} {node.Port,-6} {info?.Role ?? "?",-9} {node.ProcessId,-8} {node.Directory}");
             }

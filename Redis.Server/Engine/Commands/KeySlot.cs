@@ -49,6 +49,7 @@ internal static class KeySlot
             table[i] = (ushort)crc;
         }
 
+        // Each further table of 256 holds the CRCs of the previous table, advanced by one zero byte.
         for (int i = 256; i < table.Length; i++)
             table[i] = (ushort)((table[i - 256] << 8) ^ table[table[i - 256] >> 8]);
 

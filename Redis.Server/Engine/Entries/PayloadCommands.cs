@@ -1,12 +1,15 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Inspects the commands in an entry payload. Not thread-safe.</summary>
+/// <summary>
+/// Inspects the client commands in a log entry's payload, which holds one command or a transaction, without running
+/// them. A command may be prefixed with "RAFT.ONCE token", which makes its retries idempotent. Not thread-safe.
+/// </summary>
 internal sealed class PayloadCommands(CommandTable table)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _keys = [];
 
-    /// <summary>The slot of the first key; null when there is none.</summary>
+    /// <summary>The hash slot of the first key; null when there is none.</summary>
     public int? FirstSlot(ReadOnlySpan<byte> payload)
     {
         payload = FramesIn(payload);
@@ -48,7 +51,7 @@ internal sealed class PayloadCommands(CommandTable table)
         while (!reply.IsEmpty && TryTake(ref payload, out Command? command, out CommandArgs args))
         {
             if (args.Is(0, "exec"u8))
-                continue; // its conditions have no reply
+                continue; // an EXEC with conditions is stored before the queued commands, and has no reply here
 
             if (command?.Has(CommandTraits.SelectsDatabase) == true && reply[0] == '+'
                 && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
@@ -101,6 +104,7 @@ internal sealed class PayloadCommands(CommandTable table)
         return false;
     }
 
+    /// <summary>Strips the payload's headers, and returns its commands as consecutive RESP arrays.</summary>
     private static ReadOnlySpan<byte> FramesIn(ReadOnlySpan<byte> payload)
     {
         payload = new Envelope(payload).Request;

@@ -3,16 +3,17 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A log entry with the leader's answer to a query. Every node runs a script, and must get the same result. So where
-/// the result would depend on the node, the script engine waits for the leader's answer: whether a long-running script
-/// may continue, or the reply to a node-local command such as INFO. Layout: kind, the script's log index (8 bytes,
-/// little-endian), the query's sequence number within the script (4), verdict (1), reply (the rest). If the log has
-/// several answers to a query, the first wins.
+/// A log entry with the leader's answer to a query from a running Lua script. Every node runs the script, and must get
+/// the same result. Two things would differ between nodes: whether a long-running script may continue (the verdict),
+/// and the reply to a node-local command such as INFO. At each such point (a query), the script waits for the leader's
+/// answer. Layout: kind, the script's log index (8 bytes, little-endian), the query's sequence number within the script
+/// (4), verdict (1), reply (the rest). If the log has several answers to a query, the first wins.
 /// </summary>
 internal static class ScriptAnswerPayload
 {
     private const int HeaderSize = 14;
 
+    // A verdict is encoded as its index in this list.
     private static ReadOnlySpan<ScriptVerdict> Verdicts =>
         [ScriptVerdict.Killed, ScriptVerdict.Continue, ScriptVerdict.OutOfMemory];
 

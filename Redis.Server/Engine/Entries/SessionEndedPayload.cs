@@ -1,10 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Removes the blocked clients of a node that has left or restarted. Layout: kind, node id (4 bytes), session id (8
-/// bytes). A session identifies one run of the node's process. The clients of the given session stay blocked; 0 removes
-/// all of the node's clients. If an election has suspended the blocked commands of that session, the entry also resumes
-/// them (<see cref="GroupVersion.SuspendedWaits"/>). Requires <see cref="GroupVersion.ProposalIds"/>.
+/// A log entry that removes the blocked commands (BLPOP, …) of a node that has left or restarted, since their clients
+/// are gone. Layout: kind (1 byte), node id (4), session id (8). A session is one run of the node's process, and the
+/// entry names the current one. That session's commands stay blocked, and all other commands of the node are removed.
+/// Session 0 removes them all. Used only once all members support <see cref="GroupVersion.ProposalIds"/>.
+/// <para>
+/// After an election, blocked commands are suspended until their node confirms that the clients still wait
+/// (<see cref="GroupVersion.SuspendedWaits"/>). This entry also serves as that confirmation for the named session.
+/// </para>
 /// </summary>
 internal static class SessionEndedPayload
 {

@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The argument positions of a command, kept from when it was received, so that the client's own node need not parse
-/// the command again to run it.
+/// The argument positions of a command, saved when the command is received. The node that received it can then run it
+/// later without parsing it again.
 /// </summary>
 internal struct ParsedCommand
 {
@@ -15,7 +15,7 @@ internal struct ParsedCommand
     private ArgRanges _ranges;
     private int _count;
 
-    /// <summary>The positions of the arguments in the command's frame; empty if they are not known.</summary>
+    /// <summary>The positions of the arguments in the command's RESP bytes; empty if they are not known.</summary>
     [UnscopedRef]
     public readonly ReadOnlySpan<ArgRange> Ranges => ((ReadOnlySpan<ArgRange>)_ranges)[.._count];
 

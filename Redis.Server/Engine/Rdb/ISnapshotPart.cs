@@ -13,15 +13,15 @@ internal interface ISnapshotPart
     bool IsUserData => false;
 
     /// <summary>
-    /// Adds the current state, as a field named <c>raft-…</c> or as function libraries. It is not incremental, so it
-    /// must be fast.
+    /// Adds the current state to the non-key content of an RDB file, as an auxiliary field named <c>raft-…</c> or as
+    /// function libraries. No entry is applied during this call, so it must be fast.
     /// </summary>
     void Save(RdbExtras extras);
 
     /// <summary>
     /// Adds the state that must be byte for byte identical on all members, whether they replayed the log or loaded a
-    /// snapshot. Members compare digests of it, and a member whose digest differs is taken out of service
-    /// (<see cref="DigestView"/>).
+    /// snapshot. Members compare digests (hashes) of that state, and a member whose digest differs is taken out of
+    /// service (<see cref="DigestView"/>).
     /// </summary>
     void SaveForDigest(RdbExtras extras) => Save(extras);
 

@@ -5,7 +5,7 @@ namespace Redis.Server.Engine;
 /// Whether the bytes must equal those of Redis's DUMP, using the oldest encoding that can represent the value.
 /// </param>
 /// <param name="HasFieldExpiries">
-/// Whether a hash with expiring fields uses Redis 7.4's encoding, which 7.0 rejects. Otherwise the times are written
-/// separately (<see cref="HashFieldExpiries"/>).
+/// Whether a hash with expiring fields uses Redis 7.4's encoding, which 7.0 rejects. If false, the fields' expiry times
+/// are written separately from the hash (<see cref="HashFieldExpiries"/>).
 /// </param>
 internal readonly record struct RdbDialect(bool IsDump, bool HasFieldExpiries);

@@ -16,8 +16,8 @@ internal enum RdbOrigin
 }
 
 /// <summary>
-/// Reads values in all formats of Redis up to 8.10 and Valkey 9, except arrays and hash templates. Allocation is
-/// bounded by the bytes read. An empty collection yields no value, since Redis skips it too.
+/// Reads RDB-encoded values in all formats of Redis up to 8.10 and Valkey 9, except arrays and hash templates.
+/// Allocation is bounded by the bytes read. An empty collection yields no value, since Redis skips it too.
 /// </summary>
 internal sealed class RdbValueReader(DataOptions options)
 {
@@ -32,7 +32,10 @@ internal sealed class RdbValueReader(DataOptions options)
     /// <summary>The RDB version in which the values were written.</summary>
     public int Version { get; set; } = RdbFormat.Version;
 
-    /// <summary>The group version, which limits the accepted formats so that all members read a value alike.</summary>
+    /// <summary>
+    /// The feature level that all members of the Raft group support. It limits the accepted formats, so that old and
+    /// new members read a value alike.
+    /// </summary>
     public int GroupVersion { get; set; } = Engine.GroupVersion.Newest;
 
     /// <summary>Reads a value of this type.</summary>
@@ -66,9 +69,9 @@ internal sealed class RdbValueReader(DataOptions options)
     };
 
     /// <summary>
-    /// Whether the error for an unsupported feature of an RDB version may name that feature. The error text can become
-    /// replicated state, for example if a script stores it, so it must stay the same as on older members until the
-    /// group version is raised.
+    /// Whether an error message may name an unsupported feature that RDB version <paramref name="sinceVersion"/>
+    /// introduced. Older releases report only an unknown type. A script can store the message in a key, so all members
+    /// must produce the same text. The new text is therefore used only once the group version is high enough.
     /// </summary>
     public bool MayNameUnsupportedFeature(int sinceVersion) =>
         Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Engine.GroupVersion.Redis88Details;

@@ -9,6 +9,7 @@ internal static class FunctionCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
+        // The second lambda decides whether a call is a read: it is if the function has the no-writes flag.
         new ScriptCommand("fcall", CommandFlags.Logged | CommandFlags.MayReplicate,
             static (context, args) => Call(context, args, isReadOnly: false),
             static (scripts, args) => scripts.Libraries.Find(args[1]) is { } found
@@ -46,6 +47,9 @@ internal static class FunctionCommands
         if (ScriptCommands.Admit(context, found.Function.Flags, hasDeclaredFlags: true, isReadOnly) is not { } run)
             return;
         string name = found.Function.Name;
+
+        // Once all members support it, only the part of the library's code that this function needs is run. All must
+        // switch together, because they must count the same number of Lua instructions.
         bool isPart = context.Version >= GroupVersion.LibraryParts;
         int code = isPart ? context.Scripts.Libraries.PartFor(found.Library, name) : found.Library.Compiled;
         context.Scripts.Engine.RunFunction(code, isPart, name, run, args, keys);
@@ -82,14 +86,16 @@ internal static class FunctionCommands
     }
 
     /// <summary>
-    /// Returns the library with this code if another shard group has already propagated it here (<c>SharedItems</c>).
-    /// Cluster clients load a library into every group, and that load must not fail with "already exists".
+    /// Detects a repeated load in a sharded cluster. A library that is loaded into one shard is propagated to all
+    /// others. Cluster clients also load it into every shard themselves, and those loads must not fail with "already
+    /// exists". Returns the library if this load is such a repeat, otherwise null.
     /// </summary>
     private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code) =>
         context.Scripts.Libraries.Find(code) is { } same
             && context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name) == true
                 ? same : null;
 
+    /// <summary>Reports changed libraries, so that they are propagated to the other shards.</summary>
     private static void NotifyChanged(CommandContext context, params IEnumerable<string> libraries)
     {
         foreach (string name in libraries)
@@ -106,6 +112,7 @@ internal static class FunctionCommands
         }
         else if (context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, name) == true)
         {
+            // The deletion was already propagated from another shard, and the client is only repeating it.
             context.Reply.Ok();
         }
         else

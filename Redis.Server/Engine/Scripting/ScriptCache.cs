@@ -50,6 +50,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     /// <summary>The maximum number of EVAL scripts in the cache.</summary>
     public const int MaxEvalScripts = 500;
 
+    // The names of the snapshot's auxiliary fields for pinned (SCRIPT LOAD) and evictable (EVAL) scripts.
     private const string Field = "raft-script";
     private const string EvictableField = "raft-eval-script";
 
@@ -103,6 +104,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     /// </summary>
     public CachedScript? FindBySource(ReadOnlySpan<byte> body)
     {
+        // A cheap hash of three sampled bytes. A collision only costs a cache miss.
         int sampleHash = body.IsEmpty ? 0 : body[^1] + (3 * body[body.Length / 2]) + (7 * body[body.Length * 2 / 3]);
         ref CachedScript? cacheSlot = ref _lookupCache[(body.Length + sampleHash) % _lookupCache.Length];
         CachedScript? script = Volatile.Read(ref cacheSlot);
@@ -154,8 +156,9 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     }
 
     /// <summary>
-    /// Whether the script is close to eviction. A read runs on one node and cannot update the replicated LRU order, so
-    /// a read of such a script must go through the log to keep the script cached.
+    /// Whether the script is roughly in the older half of the LRU list. A read-only call normally runs on one node, and
+    /// cannot update the replicated LRU order. So a call of such a script goes through the log, to keep the script
+    /// cached.
     /// </summary>
     public bool IsNearEviction(CachedScript script) => script.LruNode is not null && _lru.Count > MaxEvalScripts / 2
         && _uses - script.LastUse > MaxEvalScripts / 2;

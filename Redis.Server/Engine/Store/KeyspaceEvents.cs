@@ -61,7 +61,10 @@ internal interface IKeyspaceObserver
     /// <summary>A notification such as (String, "set", key).</summary>
     void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key);
 
-    /// <summary>Adds a field to the next event of the class <see cref="EventClass.Hash"/>.</summary>
+    /// <summary>
+    /// A hash field has changed. Such fields are collected, and reported with the next <see cref="OnEvent"/> of the
+    /// class <see cref="EventClass.Hash"/>.
+    /// </summary>
     void OnFieldChanged(ReadOnlySpan<byte> field)
     {
     }

@@ -6,9 +6,9 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Allocates records (a key's name and its small value) in large blocks. Compared with one array per record, this saves
-/// 24 bytes each, and garbage collection time. Freed space is kept in free lists by size, and once more than an eighth
-/// of the arena is free, larger free ranges are split for smaller records. The remaining fragmentation is removed by
-/// evacuating all blocks into new ones (<see cref="BeginEvacuation"/>).
+/// 24 bytes each, and garbage collection time. Freed space is kept in free lists by size. Once more than an eighth of
+/// the arena is free, larger free ranges are split for smaller records. The remaining fragmentation is removed by
+/// evacuation: all live records are moved to new blocks (<see cref="BeginEvacuation"/>).
 /// </summary>
 internal sealed class RecordArena
 {
@@ -18,6 +18,7 @@ internal sealed class RecordArena
     /// <summary>The null address.</summary>
     public const uint NullAddress = uint.MaxValue;
 
+    // An address is the block's index, followed by BlockBits bits for the offset within the block, in units.
     private const int BlockBits = 14;
     private const int BlockUnits = 1 << BlockBits;
     private const int FirstBlockUnits = 1 << 7;
@@ -25,11 +26,13 @@ internal sealed class RecordArena
     // Free space up to this many units never triggers defragmentation.
     private const long DefragmentThresholdUnits = 64 * 1024;
 
-    // The capacity that the list of freed records may keep after a log entry that freed many.
+    // _pendingFrees is trimmed if it has grown beyond this capacity.
     private const int MaxRetainedCapacity = 16 * 1024;
 
     private readonly int _maxBlocks;
     private readonly uint[] _freeLists = new uint[RecordHeader.MaxUnits + 1]; // free list heads, by size in units
+
+    // Bit n is set if the free list for size n is not empty.
     private readonly ulong[] _hasFree = new ulong[(RecordHeader.MaxUnits / 64) + 1];
     private readonly List<uint> _pendingFrees = new(8);
     private readonly Queue<int> _evacuating = new();
@@ -37,6 +40,8 @@ internal sealed class RecordArena
     private byte[]?[] _blocks = [];
     private bool[] _isEvacuating = [];
     private int _blockCount;
+
+    // The addresses at which the unallocated rest of the current block begins and ends.
     private uint _next;
     private uint _end;
     private uint _evacuationCursor;
@@ -243,9 +248,9 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Opens a new block and returns true, unless the arena is at its size limit or has much free space to reuse. After
-    /// false, <paramref name="address"/> is the space that was split off a larger free range, or
-    /// <see cref="NullAddress"/> if the arena is full.
+    /// Finds space when the current block is exhausted. Returns true if it has opened a new block. Returns false if it
+    /// has split a larger free range instead, and sets <paramref name="address"/> to that space. Also returns false if
+    /// the arena is full; the address is then <see cref="NullAddress"/>.
     /// </summary>
     private bool TryOpenBlock(int units, ref uint address)
     {
@@ -276,7 +281,10 @@ internal sealed class RecordArena
         return true;
     }
 
-    /// <summary>Marks the unused end of the current block as free space.</summary>
+    /// <summary>
+    /// Marks the unused end of the current block as free space. That space joins a free list only if the block is
+    /// closed because it is full, and not because it is about to be evacuated.
+    /// </summary>
     private void CloseBlock(bool isFull)
     {
         int rest = (int)(_end - _next);
@@ -313,6 +321,7 @@ internal sealed class RecordArena
         return true;
     }
 
+    /// <summary>Pushes a range onto its free list. The address of the next range is stored after the header.</summary>
     private void Link(uint address, int units)
     {
         byte[] block = Locate(address, out int offset);

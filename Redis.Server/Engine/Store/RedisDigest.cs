@@ -6,7 +6,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The 20-byte SHA-1 digest of DEBUG DIGEST and DIGEST-VALUE, equal to that of a Redis with the same data. Unlike
-/// <see cref="Digest"/>, it covers only whether a key expires, not when, and omits consumer groups.
+/// <see cref="Digest"/>, by which this cluster's nodes compare their states, it covers only whether a key expires, not
+/// when, and omits consumer groups.
 /// </summary>
 [SuppressMessage("Security", "CA5350", Justification = "Redis digests data by SHA-1.")]
 internal sealed class RedisDigest
@@ -85,6 +86,8 @@ internal sealed class RedisDigest
         else
         {
             Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+
+            // Redis's type number for a string.
             Append(0);
             Append(value.AsSpan(scratch));
         }

@@ -4,9 +4,11 @@ namespace Redis.Server.Engine;
 /// A point-in-time snapshot of all databases, written incrementally between log entries without a fork.
 /// </summary>
 /// <remarks>
-/// It walks the keys of each database by index. A key that is about to be modified, removed or moved before the walk
-/// reaches it is saved first (copy-on-write). For a large value, a cheap copy-on-write ("frozen") copy is taken instead
-/// and written piece by piece later, so that no step delays the apply thread for long.
+/// The snapshot walks the keys of each database (a "section") by their index in the key table. A key that is about to
+/// be modified, removed or moved before the walk reaches it is saved "early", just before the change. The file records
+/// such a key's index, so that loading can restore the table's order. A large value is not written at once. Instead, a
+/// cheap copy-on-write ("frozen") copy is taken and later written piece by piece, so that no step delays the apply
+/// thread for long.
 /// <para>
 /// It is used only on the apply thread; only the <see cref="ISnapshotSink"/> is shared.
 /// </para>
@@ -25,12 +27,16 @@ internal sealed class SnapshotView : IDisposable
     private readonly List<SnapshotSection> _sections = [];
     private readonly ISnapshotSink _sink;
     private readonly RdbOutput _output;
+
+    // Buffers the keys that are saved early while _output is in the middle of a large value.
     private readonly RdbOutput _earlyOutput;
     private readonly RdbValueWriter _walkWriter;
     private readonly RdbValueWriter _earlyWriter;
     private readonly HashFieldExpiries? _fieldExpiries;
     private readonly Queue<FrozenKey> _frozen = new();
     private readonly FrozenStrings _strings = new();
+
+    // The replies kept for retries of idempotent requests (RAFT.ONCE). They are written after the keys.
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
     private int _sectionIndex;
 
@@ -45,6 +51,7 @@ internal sealed class SnapshotView : IDisposable
 
     private SnapshotView(Databases databases, ISnapshotSink sink, bool compress, bool isForOldVersions)
     {
+        // Old nodes expect the expiry times of hash fields inside the value. Otherwise they are written separately.
         _walkWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
         _earlyWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
         _fieldExpiries = isForOldVersions ? null : new HashFieldExpiries();
@@ -173,6 +180,7 @@ internal sealed class SnapshotView : IDisposable
         return 0;
     }
 
+    /// <summary>Saves a key that is about to change before the walk has reached it.</summary>
     private void SaveEarly(SnapshotSection section, int index)
     {
         if (Freeze(section, index, isWalked: false) is { } frozen)
@@ -271,13 +279,15 @@ internal sealed class SnapshotView : IDisposable
     {
         if (_fieldExpiries is not null && value.Object is HashValue { Expiry: { } times })
         {
-            // Old nodes would ignore the field expiries and keep the fields forever, so make them reject the file.
+            // Old nodes would ignore the field expiries and keep the fields forever, so write an auxiliary field whose
+            // value makes them reject the file.
             if (!_hasWrittenRejectionMarker)
                 RdbFile.WriteField(output, RdbFile.OrderField, RdbFile.OldVersionRejectionMarker);
             _hasWrittenRejectionMarker = true;
             _fieldExpiries.Write(times, output);
         }
 
+        // What Redis 7.0's format cannot express goes into auxiliary fields before the key.
         if (value.Object is StreamValue stream)
         {
             StreamSupplement.Write(stream, output);

@@ -5,9 +5,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Chooses the port of another node to which a client is redirected. Of each peer, a node knows only the port that
-/// nodes use to connect to each other, which is either the plain or the TLS port. For a client that needs the other
-/// kind, this node assumes that the peer's plain and TLS ports are as far apart as its own.
+/// Chooses the port of another node to which a client is redirected. A node may have both a plain (unencrypted) port
+/// and a TLS port, but its peers know only the one that they connect to. If a client needs the other port, this node
+/// assumes that the peer's two ports differ by the same number as its own two.
 /// </summary>
 internal static class ClientPorts
 {

@@ -24,6 +24,7 @@ internal static class ConfigCommands
         for (int i = 2; i < args.Count; i++)
             patterns.Add(ByteText.Decode(args[i]));
 
+        // Passwords are shown only to users who may run CONFIG SET.
         List<(string Name, string Value)> found = client.Services.Options.Table.Get(patterns,
             client.Services.Users.MaySetOptions(client.Session.User));
         reply.MapHeader(found.Count);

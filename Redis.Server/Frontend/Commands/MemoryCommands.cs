@@ -60,6 +60,8 @@ internal static class MemoryCommands
     {
         MemoryUsage memory = new(services);
         Keyspace[] used = [.. services.Databases.Used.ToArray().Where(static keyspace => keyspace.Count > 0)];
+
+        // 35 fields are always written, including those of WriteHeap. Redis fields that do not apply here are 0.
         reply.MapHeader(35 + used.Length + (memory.StoredReplyBytes > 0 ? 1 : 0));
         WriteInteger(reply, "peak.allocated", memory.Peak);
         WriteInteger(reply, "total.allocated", memory.Used);
@@ -75,6 +77,8 @@ internal static class MemoryCommands
         WriteInteger(reply, "lua.caches", memory.CachedScripts);
         WriteInteger(reply, "functions.caches", memory.Functions);
         WriteInteger(reply, "script.VMs", services.Scripts.EngineBytes);
+
+        // The replies kept for retries of idempotent requests (RAFT.ONCE).
         if (memory.StoredReplyBytes > 0)
             WriteInteger(reply, "once.answers", memory.StoredReplyBytes);
 

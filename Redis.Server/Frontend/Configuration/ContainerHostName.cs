@@ -3,8 +3,8 @@ using System.Globalization;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Applies the host name that the user gave the container, which the entry point passes in an environment variable. If
-/// raft.addr is not set, it defaults to this name and the configured port.
+/// Provides the default for raft.addr (this node's address for its peers) in a container: the container's host name and
+/// the configured port. The container's entry point passes the name in an environment variable.
 /// </summary>
 internal static class ContainerHostName
 {

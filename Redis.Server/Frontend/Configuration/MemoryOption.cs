@@ -11,20 +11,23 @@ internal sealed class MemoryOption(string name, long initial, long min, OptionFl
 {
     public bool AllowsPercent { get; init; }
 
-    /// <summary>Smaller values are silently raised to this one, as in Redis.</summary>
+    /// <summary>
+    /// Smaller values are silently raised to this one, as in Redis. Values below <c>min</c> are rejected instead.
+    /// </summary>
     public long Floor { get; init; }
 
     public override string Accepts => min > 0 ? $"bytes, at least {MemorySize.Format(min)}" : "bytes";
 
     public override IEnumerable<string> FileLines => [$"{Name} {(Value < 0 ? Text : MemorySize.Format(Value))}"];
 
+    /// <summary>Returns null on success, otherwise the error message.</summary>
     protected override string? Parse(IReadOnlyList<string> words, out long value)
     {
         value = 0;
         if (words.Count != 1)
             return "wrong number of arguments";
         if (words[0].Length == 0)
-            words = ["0"]; // like C's strtoll
+            words = ["0"]; // an empty value means 0, as with C's strtoll
         if (AllowsPercent && words[0].EndsWith('%')
             && long.TryParse(words[0][..^1], NumberStyles.None, CultureInfo.InvariantCulture, out long percent))
         {

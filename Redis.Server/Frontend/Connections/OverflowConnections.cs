@@ -4,9 +4,9 @@ using System.Text;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Inspects the first bytes of connections that arrive beyond maxclients. Peers must still get in, or too many clients
-/// could lock them out and leave the cluster without a quorum. Health probes must be answered, or an orchestrator would
-/// restart a busy node.
+/// Inspects the first bytes of connections that arrive beyond maxclients. Peers (other cluster nodes) use the same port
+/// as clients and must still get in, or too many clients could lock them out and leave the cluster without a quorum.
+/// Health probes must be answered, or an orchestrator would restart a busy node.
 /// </summary>
 internal sealed class OverflowConnections
 {

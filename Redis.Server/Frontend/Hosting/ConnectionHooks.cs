@@ -17,7 +17,7 @@ internal sealed class ConnectionHooks
 
     /// <summary>
     /// Returns an error reply that refuses an authorized request, or null. It runs on a network thread, and may be
-    /// skipped for plain data commands (<see cref="RequestClassifier.IsPlain"/>).
+    /// skipped for ordinary reads and writes of keys (<see cref="RequestClassifier.IsPlain"/>).
     /// </summary>
     public Func<ClientConnection, Command, CommandArgs, byte[]?>? CheckRequest { get; set; }
 
@@ -25,10 +25,13 @@ internal sealed class ConnectionHooks
     public Action<ClientConnection>? Moved { get; set; }
 }
 
-/// <summary>A port on which the node acts as a different kind of server, with no data and no role.</summary>
+/// <summary>
+/// An extra port on which the node acts as a different kind of server, such as a Redis Sentinel. That server has its
+/// own commands, holds no data, and is neither master nor replica.
+/// </summary>
 internal interface IModulePort
 {
-    /// <summary>The port. It uses TLS only if the node has no plain port.</summary>
+    /// <summary>The port number. The port uses TLS only if the node has no unencrypted client port.</summary>
     int Number { get; }
 
     /// <summary>The mode that HELLO and INFO report.</summary>

@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The outermost header of a log entry's payload. It holds the proposal id, which identifies the proposing node, so
-/// every node knows where the client of a blocked command is connected. Requires
-/// <see cref="GroupVersion.ProposalIds"/>.
+/// The outermost header of a log entry's payload: a one-byte tag and the proposal id. The id identifies the node that
+/// proposed the entry. When a command such as BLPOP blocks, every node thus knows which node its client is connected
+/// to. Used only once all members support <see cref="GroupVersion.ProposalIds"/>.
 /// </summary>
 internal static class ProposalIdPayload
 {

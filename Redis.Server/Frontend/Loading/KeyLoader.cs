@@ -4,8 +4,8 @@ using System.Runtime.ExceptionServices;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Inserts keys in order on a separate thread while the caller parses the next ones. Inserting a key takes about as
-/// long as parsing it, so the two overlap well.
+/// Speeds up loading an RDB file: inserts the keys, in order, on a separate thread while the caller parses the next
+/// keys. Inserting a key takes about as long as parsing it, so the two overlap well.
 /// </summary>
 internal sealed class KeyLoader : IKeyLoader
 {

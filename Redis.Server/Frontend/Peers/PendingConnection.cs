@@ -4,9 +4,9 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A connection that may still be opening. A send waits until it is open, and fails if opening fails. The connection
-/// records whether anything was sent, which decides between "the request was not executed" and "its outcome is
-/// unknown".
+/// A connection to another node that may still be opening. A send waits until it is open, and fails if opening fails.
+/// The connection records whether anything was sent. After a failure, the caller can thus tell whether a request was
+/// certainly not executed, or its outcome is unknown.
 /// </summary>
 internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarget
 {
@@ -17,21 +17,24 @@ internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarge
     private int _isClosed;
     private int _state = NothingSent;
 
-    /// <summary>Whether the peer was reached and refused the handshake.</summary>
+    /// <summary>
+    /// Whether the peer was reached and refused the handshake: opening failed with an IOException that no socket error
+    /// caused.
+    /// </summary>
     public bool WasRefused => connecting.Exception?.InnerException is IOException
     {
         InnerException: not (SocketException or IOException { InnerException: SocketException }),
     };
 
     /// <summary>
-    /// Prevents all further sends and returns true, provided that nothing has been sent yet. This holds even if the
-    /// connection opens concurrently.
+    /// If nothing has been sent yet, prevents all further sends and returns true. Otherwise returns false. Safe even
+    /// while the connection opens concurrently.
     /// </summary>
     public bool TryAbandon() => Interlocked.CompareExchange(ref _state, Abandoned, NothingSent) != Sent;
 
     /// <summary>
-    /// Runs a <see cref="PeerSession"/> once the connection is open. A failure to open is reported to the receiver as a
-    /// disconnect.
+    /// Once the connection is open, passes the frames from node <paramref name="from"/> to the receiver. A failure to
+    /// open is reported to the receiver as a disconnect.
     /// </summary>
     public async Task ReceiveFramesAsync(int from, IPeerReceiver receiver, ILogger logger)
     {
@@ -43,6 +46,7 @@ internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarge
 
     public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
     {
+        // Share returns the same task, except in the test simulator, which must intercept every awaiter.
         Transport transport = await Platform.Share(connecting).ConfigureAwait(false);
         ObjectDisposedException.ThrowIf(Interlocked.CompareExchange(ref _state, Sent, NothingSent) == Abandoned, this);
         await transport.SendAsync(bytes).ConfigureAwait(false);

@@ -2,13 +2,17 @@ using Raft.Core;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Runs reads whose read index is confirmed and applied. Apply thread only.</summary>
+/// <summary>
+/// Runs reads whose read index is confirmed and applied. Apply thread only. A "stream" is one client's queue of
+/// unanswered requests, which are numbered in order.
+/// </summary>
 /// <remarks>
 /// A read must not change the state, so in two cases it waits for a log entry and then runs again. First, a key may
 /// have expired by the leader's clock but not yet by cluster time, the timestamp of the last applied entry. The read
 /// then waits for a tick, an entry that only advances cluster time. Second, the read may have a result to cache (the
 /// estimate of PFCOUNT, the script of EVAL_RO), and is then proposed as an entry. A read waits only once, even if the
-/// entry is lost: its read index is already confirmed, so an answer as of cluster time is also correct.
+/// entry is lost. Its second run judges expiry by cluster time alone, which is also correct because the read index is
+/// already confirmed.
 /// </remarks>
 internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     IRequestHost host)
@@ -23,12 +27,16 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     private bool _isTickInFlight;
 
     // A run is a series of consecutive reads of one client, up to request number _runThrough. They share one key
-    // prefetch and one reading of the clock, which is valid for all because they all arrived before it.
+    // prefetch and one reading of the clock, _now. That reading is valid for all of them, because they all arrived
+    // before it was taken.
     private long _runThrough;
     private long _now;
     private bool _leads;
 
-    /// <summary>Answers the read at the head of a stream; false if it has to wait or to run elsewhere.</summary>
+    /// <summary>
+    /// Answers a client's oldest request, a read. Returns false if it has to wait or to run elsewhere.
+    /// <paramref name="isInline"/> means that a network thread is doing the apply work, and must not run anything slow.
+    /// </summary>
     public bool TryAnswer(RequestStream stream, ClientRequest read, bool isInline)
     {
         if (loop.IsStateIncomplete)
@@ -41,18 +49,23 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             BeginRun(stream, read.Number);
 
         responder.BeginReply(stream);
+
+        // Prepare returns false if the command is too slow for a network thread.
         if (!runner.Prepare(read.Payload, read.Command, read.Arguments) && isInline)
             return HandOver(stream);
 
         if (runner.IsWritingFunction && TryPromote(stream, read))
             return read.State == RequestState.Resolved;
 
-        // Local commands such as CLIENT KILL have effects, so a transaction that contains one must not run twice.
+        // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
+        // transaction that contains one must not run twice.
         bool runsOnce = read.Command is null && stream.LocalCommands is not null;
         if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryRepeat(stream, read, entry: null))
             return false;
 
         _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
+
+        // Only the leader proposes a read as an entry in order to cache its result ("write-back").
         _context.SkipsWriteBack = !_leads;
         if (IsAborted(read, loop.ClusterTime))
         {
@@ -60,6 +73,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             return true;
         }
 
+        // If another read follows at once, tell the meter, which can then time both with one clock reading.
         meter.NextCommand = read.Number < _runThrough && read.Number < stream.ConfirmedThrough
             ? stream[read.Number + 1].Command : null;
         bool isAnswered =
@@ -74,6 +88,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             return true;
         }
 
+        // The reply was discarded. Either it was too long for a network thread, or the read needs a log entry first.
         return _context.Reply.IsDeferred ? HandOver(stream)
             : !TryRepeat(stream, read, _context.NeedsWriteBack ? read.Payload.ToArray() : null);
     }
@@ -118,6 +133,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         _leads = host.Consensus.State.Role == RaftRole.Leader;
     }
 
+    /// <summary>Leaves the client's read to the dedicated apply thread. Always returns false (not answered).</summary>
     private bool HandOver(RequestStream stream)
     {
         responder.Unfinished = stream;
@@ -143,9 +159,9 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             && loop.ClusterTime < _now;
 
     /// <summary>
-    /// Turns an FCALL into a write. The call was classified as a read because this node had not applied the function's
-    /// new version. The connection holds back writes while such a call is in flight, so the order of its requests is
-    /// kept.
+    /// Turns an FCALL into a write, and returns false if that is impossible. The call was classified as a read by an
+    /// old version of the function, but the version that has been applied since may write. The client's requests stay
+    /// in order, because its connection holds back writes while an FCALL read is in flight.
     /// </summary>
     private bool TryPromote(RequestStream stream, ClientRequest read)
     {

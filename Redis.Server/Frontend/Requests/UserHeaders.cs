@@ -2,7 +2,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Builds the <see cref="UserPayload"/> header, which names the client's user in a log entry so that permissions can be
-/// checked again when the entry is applied. The header is cached until a user changes.
+/// checked again when the entry is applied. The last header built is cached, and reused while the user name and the
+/// revision of the users (which changes with every ACL change) stay the same.
 /// </summary>
 internal sealed class UserHeaders(ClientServices services)
 {
@@ -11,7 +12,7 @@ internal sealed class UserHeaders(ClientServices services)
 
     /// <summary>
     /// The header for the next requests of a client of this node; null if users are not replicated, or the group
-    /// version does not support it.
+    /// version (the feature level that all members support) is too old for this header.
     /// </summary>
     /// <param name="user">The name of the client's user.</param>
     /// <param name="admittedAt">
@@ -22,9 +23,10 @@ internal sealed class UserHeaders(ClientServices services)
         if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.ReplicatesUsers)
             return null;
 
-        // A connection without a password is rejected if it was accepted after the entry that set a password. Entry
-        // timestamps never decrease, so once an entry as late as admittedAt has been applied, no future entry can cause
-        // that, and the header can omit the time.
+        // A lagging node may accept a connection without a password after a log entry has set one. To detect this, the
+        // header carries admittedAt, which is compared with that entry's timestamp. Timestamps never decrease. So once
+        // the last applied entry's timestamp (ClusterTime) has reached admittedAt, every later password change is newer
+        // than the connection, and the header can omit the time.
         if (admittedAt <= services.Host.ApplyLoop.ClusterTime)
             admittedAt = 0;
 
@@ -42,11 +44,15 @@ internal sealed class UserHeaders(ClientServices services)
 
     /// <summary>
     /// The header for requests that another node has forwarded. That node may have checked them against stale users, so
-    /// the revision -1 forces a new check, and a user that this node does not know counts as deleted.
+    /// the header has the revision -1, which forces a new check when the entry is applied.
     /// </summary>
     public byte[]? ForForwardedRequest(string user)
     {
         byte[]? own = ForClient(user);
+
+        // The one-byte DefaultUser header means that the users have never changed, so they cannot be stale. isShared
+        // means that the user is replicated through the log. An unknown user is marked so too, and therefore counts as
+        // deleted when the entry is applied.
         return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
             isShared: services.Users.Replicated.TryFind(user, out _) || services.Users.Find(user) is null);
     }

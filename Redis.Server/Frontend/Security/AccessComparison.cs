@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Compares the nodes' users and passwords. A password on one node alone protects nothing, because the others have the
-/// same data. Each node polls the others, and reports differences in the log and in INFO. A follower that has no
-/// password configured requires the leader's password from its clients (<see cref="RefusalOf"/>).
+/// Detects nodes whose configured users and passwords differ. A password on one node alone protects nothing, because
+/// the others have the same data. Each node polls the others, and reports differences in the log and in INFO. A
+/// follower that has no password configured requires the leader's password from its clients (<see cref="RefusalOf"/>).
 /// </summary>
 internal sealed class AccessComparison(
     IConsensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
@@ -23,8 +23,8 @@ internal sealed class AccessComparison(
     private Dictionary<int, string> _lastDifferences = [];
     private Dictionary<int, string> _reportedDifferences = [];
 
-    // The summaries of the peers that require a password, by node id. Null if this node requires a password too, or if
-    // no peer does.
+    // The peers that require a password, by node id, each with a digest (hash) of its users and passwords. Null if this
+    // node requires a password too, or if no peer does.
     private volatile Dictionary<int, AuthConfigSummary>? _stricterPeers;
 
     /// <summary>A description of the current differences; empty if there are none. Thread-safe.</summary>
@@ -38,11 +38,14 @@ internal sealed class AccessComparison(
     /// client has not given it; otherwise null. Thread-safe.
     /// </summary>
     /// <remarks>
-    /// This node does not know the leader's password. To verify a client's password, it computes the digest that it
-    /// would have with that password as requirepass, and compares the result with the leader's digest.
+    /// This node does not know the leader's password. To verify a client's password, it hashes its own user
+    /// configuration as if that password were its requirepass, and compares the result with the hash that the leader
+    /// reported.
     /// </remarks>
     public byte[]? RefusalOf(ClientLogin login)
     {
+        // Nothing is refused if the leader is not stricter than this node, if this node requires a password itself (by
+        // default or for this user), or if the user is replicated through the log and so is the same everywhere.
         if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AuthConfigSummary? leader)
             || !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword
             || (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _)))
@@ -67,6 +70,7 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
+                // Poll faster while a difference awaits its second sighting, or while a peer is stricter.
                 bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupView group = GroupView.Of(consensus, self);

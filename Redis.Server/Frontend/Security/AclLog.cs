@@ -49,6 +49,8 @@ internal sealed class AclLog(Func<long> maxLength)
         lock (_entries)
         {
             _refusals[(int)entry.Reason]++;
+
+            // Search the newest MaxMergeCandidates entries for one that this denial repeats.
             LinkedListNode<AclLogEntry>? repeated = _entries.First;
             for (int i = 0; repeated is not null && !repeated.Value.IsRepeatedBy(entry); i++)
                 repeated = i + 1 < MaxMergeCandidates ? repeated.Next : null;

@@ -24,7 +24,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : IScriptCallObserver
     public void Show(Command command, CommandArgs args, IClientIdentity client) =>
         Show(command, args, client.Database, client.Address, client.SentLowerCaseMultiExec);
 
-    /// <summary>Shows a script when it starts, so that it precedes the commands that it calls.</summary>
+    /// <summary>Shows a script when it starts, so that its line precedes the commands that the script calls.</summary>
     public void ShowScript(Command command, CommandArgs args, IClientIdentity client) =>
         Write(command, args, client.Database, client.Address, isLowerCase: false);
 
@@ -45,6 +45,7 @@ internal sealed class MonitorFeed(SecretArguments secrets) : IScriptCallObserver
         if (args.Count == 0)
         {
             // The network thread does not pass on the arguments of EXEC and MULTI, so only the command is known.
+            // isLowerCase says whether the client wrote its name in lower case.
             Quote(command.FullNameIn(isLowerCase));
         }
 

@@ -1,14 +1,16 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The backups in a store, by cluster: which one to restore, and which ones to delete. Backups belong to one cluster if
-/// they have a group in common, so a cluster keeps its backups when groups are added or removed.
+/// The backups in a store, by cluster: which one to restore, and which ones to delete. A backup holds a snapshot of
+/// each Raft group (shard) of a cluster, and a manifest that lists those groups. Two backups belong to the same cluster
+/// if they have a group in common, so a cluster keeps its backups when groups are added or removed.
 /// </summary>
 internal sealed class BackupCatalog
 {
     private readonly IBackupStore _store;
 
-    // The names of the ".unfinished" files, which a non-atomic store keeps beside a backup during its upload.
+    // The names of the ".unfinished" files, which mark uploads in progress in a store that can expose partly written
+    // files.
     private readonly HashSet<string> _markers;
     private readonly List<StoredBackup> _all;
     private readonly List<Cluster> _clusters = [];
@@ -27,9 +29,9 @@ internal sealed class BackupCatalog
         ];
         _all.ForEach(Assign);
 
-        // A file name has only the first group's id, and Assign read only the newest manifest for each such id. Read
-        // each cluster's oldest manifest too: it may list a group that was removed since, and so show that two clusters
-        // are the same.
+        // Assign groups the backups by the one group id in their file names, and reads only the newest manifest for
+        // each id. If that group was removed at some point, one cluster now appears as two. The oldest manifest may
+        // still list the removed group, so read it too and merge such clusters.
         foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
         {
             if (oldest.Summary is { } summary)
@@ -102,7 +104,9 @@ internal sealed class BackupCatalog
     /// backup does not count toward that number. It is kept while it is among the newest, because another process may
     /// still be writing it.
     /// </summary>
-    /// <param name="written">The backup that was just checked. It stays, even if others are dated later.</param>
+    /// <param name="written">
+    /// The backup that was just written and verified. It stays, even if others are dated later.
+    /// </param>
     /// <param name="contents">Its manifest.</param>
     /// <param name="keep">At least 1.</param>
     /// <param name="output">Receives a line for each file that cannot be deleted.</param>
@@ -113,6 +117,8 @@ internal sealed class BackupCatalog
         StoredBackup oldestKept = new(_store, written, isMarked: false);
         foreach ((int newer, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
         {
+            // The backups come newest first, and include those whose cluster is unknown. Of the latter, only damaged
+            // ones are deleted, and only if at least `keep` other backups (counting `written`) precede them.
             bool isOwn = own.Backups.Contains(backup);
             if (isOwn && complete < keep && backup.IsComplete)
                 (complete, oldestKept) = (complete + 1, backup);
@@ -154,12 +160,14 @@ internal sealed class BackupCatalog
 
         HashSet<string> target = [.. targetGroups().Select(id => id[..BackupName.ShortIdLength])];
         Cluster? own = remaining.Find(cluster => cluster.Groups.Overlaps(target));
+
+        // Drop a cluster from which another one was restored: its successor has the newer data.
         remaining = remaining.FindAll(cluster => cluster == own || !remaining.Exists(other => other.Succeeds(cluster)));
         if (remaining is [var only])
             return only;
 
-        // Choose the target's own backups, unless another cluster's backups ended before the target's began. Only such
-        // a cluster can be a lost one that the target is meant to replace.
+        // If another cluster's backups ended before the target's began, that cluster may be a lost one that the target
+        // is meant to replace, and the operator must choose. Otherwise use the target's own backups.
         if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
             return own;
 
@@ -168,6 +176,9 @@ internal sealed class BackupCatalog
             + ". Choose with --cluster or --name");
     }
 
+    /// <summary>
+    /// Adds a backup to its cluster. The manifest is read only if the file name matches no known cluster.
+    /// </summary>
     private void Assign(StoredBackup backup)
     {
         Cluster? cluster = _clusters.Find(known => known.Groups.Contains(backup.NamedGroup ?? ""));
@@ -230,8 +241,8 @@ internal sealed class BackupCatalog
         }
     }
 
-    /// <param name="id">The first group of its newest backup.</param>
-    /// <param name="groups">The short ids of all groups that it ever had.</param>
+    /// <param name="id">The id of the first group in the cluster's newest backup.</param>
+    /// <param name="groups">The abbreviated ids of all groups that the cluster ever had.</param>
     private sealed class Cluster(string id, HashSet<string> groups)
     {
         public string Id => id;

@@ -3,9 +3,10 @@ using System.Text;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Rejects a chunk of RAFT.RESTORE before it enters the log if the data would not fit into memory. Once committed, such
-/// a chunk would crash every node, and again at each restart. The restore tool checks all nodes beforehand; this check
-/// protects against other callers, and knows only the memory of the node that receives the request.
+/// RAFT.RESTORE loads a backup by sending its RDB file through the log in chunks. This class rejects a chunk before it
+/// enters the log if the data would not fit into memory. Once committed, such a chunk would crash every node, and again
+/// at each restart. The restore tool checks all nodes beforehand; this check protects against other callers, and knows
+/// only the memory of the node that receives the request.
 /// </summary>
 internal static class RestoreAdmission
 {
@@ -25,7 +26,10 @@ internal static class RestoreAdmission
     /// </summary>
     public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
 
-    /// <summary>The used-mem field in the first chunk of an RDB file; 0 if there is none.</summary>
+    /// <summary>
+    /// The memory that the data needs, according to the used-mem field in the first chunk of an RDB file; 0 if there is
+    /// none.
+    /// </summary>
     public static long DeclaredMemory(ReadOnlySpan<byte> chunk)
     {
         const int headerBytes = 4096;
@@ -45,9 +49,11 @@ internal static class RestoreAdmission
 
     private static byte[]? Check(ClientServices services, CommandArgs args)
     {
+        // RAFT.RESTORE PIECE restore-id offset chunk
         if (args.Count != 5 || !args.Is(1, "piece"u8) || !Numbers.TryParseInteger(args[3], out long offset))
             return null;
 
+        // The memory that the earlier chunks of this restore already take, beside the present data.
         long loaded = services.Context.Replacement.Copy?.Databases.UsedMemory ?? 0;
         long incoming = Math.Max(args[4].Length + loaded, offset == 0 ? DeclaredMemory(args[4]) : 0);
         long capacity = DataCapacity(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);

@@ -3,7 +3,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Sends a backup to one group with RAFT.RESTORE. The group keeps its own data until <see cref="End"/>.
+/// The restore tool's connection to one Raft group (shard), to which it sends a backup with RAFT.RESTORE. The group
+/// keeps its existing data until <see cref="End"/>.
 /// </summary>
 internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDisposable
 {
@@ -17,7 +18,7 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     public MappedGroup Group => group;
 
     /// <summary>Starts the restore. The group refuses writes until it ends.</summary>
-    /// <param name="replaces">Whether the group's keys may be deleted.</param>
+    /// <param name="replaces">Whether the group's existing keys may be deleted.</param>
     /// <exception cref="IOException">The group refuses, for example because it has keys.</exception>
     public void Begin(bool replaces) =>
         _restoreId = Execute(["RAFT.RESTORE", "BEGIN", .. replaces ? (string[])["REPLACE"] : []]);
@@ -40,7 +41,7 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
         _request.BulkString(chunk.Span);
         _offset += chunk.Length;
         if (ThrowIfError(_leader.Call(_request.WrittenMemory)) == "1")
-            Thread.Sleep(BackpressureDelay); // backpressure: the group is loading more slowly than this sends
+            Thread.Sleep(BackpressureDelay); // the reply 1 means that the group loads more slowly than chunks arrive
     }
 
     /// <summary>Waits until the group has loaded and verified the file.</summary>

@@ -1,13 +1,15 @@
 namespace Redis.Server.Modules.Debugging;
 
-/// <summary>DEBUG and RAFT.DEBUG.</summary>
+/// <summary>The server module that adds the commands DEBUG and RAFT.DEBUG, and their option.</summary>
 internal sealed class DebugModule : ServerModule
 {
     public override IEnumerable<Command> Commands => [.. RaftDebugCommands.Rows, .. DebugCommands.Rows];
 
+    // The first access to options.Debug creates DebugOptions, which registers the option.
     public override void AddOptions(ServerOptions options) => _ = options.Debug;
 }
 
+/// <summary>The option enable-debug-command.</summary>
 internal sealed class DebugOptions(OptionTable table)
 {
     private readonly EnumOption<CommandAccess> _access = table
@@ -18,6 +20,7 @@ internal sealed class DebugOptions(OptionTable table)
     public CommandAccess Access => _access.Value;
 }
 
+/// <summary>Adds the property <c>Debug</c> to <see cref="ServerOptions"/>.</summary>
 internal static class DebugParts
 {
     extension(ServerOptions options)

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine.Scripting.Language;
 
 /// <summary>
-/// Tracks the locals visible in a function, so that error messages can say whether a variable is a local, an upvalue or
-/// a global.
+/// Tracks the locals visible in a Lua function while it is parsed, so that error messages can say whether a variable is
+/// a local, an upvalue or a global.
 /// </summary>
 internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
 {

@@ -14,6 +14,8 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             throw LuaErrorException.Argument(1, "encode", "expected 1 argument");
         _output.Clear();
         Append(lua, 0);
+
+        // Count the work toward the script's instruction limit: one instruction per 16 bytes.
         machine.Charge(lua, _output.Length / 16);
         _output.MoveTo(lua);
         return 1;
@@ -39,6 +41,8 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             case LuaType.Nil:
                 _output.Write("null"u8);
                 break;
+
+            // cjson.null
             case LuaType.LightUserData when lua.Pointer(-1) == 0:
                 _output.Write("null"u8);
                 break;
@@ -110,7 +114,10 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             }
 
             if (key > max)
-                max = key > int.MaxValue ? int.MinValue : key; // overflows as in C, which makes it an object
+
+                // lua-cjson keeps the maximum in a C int. A larger key overflows to a negative number, and the table is
+                // then encoded as an object.
+                max = key > int.MaxValue ? int.MinValue : key;
             items++;
         }
 

@@ -4,11 +4,15 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
 /// Implements Lua 5.1 pattern matching (lstrlib.c), because Lua 5.4 treats empty matches and some character classes
-/// differently. Matching steps count toward the instruction limit, which stops catastrophic backtracking.
+/// differently. Matching steps count toward the instruction limit, which stops catastrophic backtracking. As in
+/// lstrlib.c, <c>s</c> is a position in the text and <c>p</c> a position in the pattern. Unless documented otherwise, a
+/// matching method returns the position in the text after the match, or -1 if there is no match.
 /// </summary>
 internal ref struct PatternMatch
 {
     private const int MaxCaptures = 32;
+
+    // Special capture lengths: a capture whose ')' is not yet reached, and the position capture "()".
     private const int Unfinished = -1;
     private const int Position = -2;
     private const int MaxDepth = 200;
@@ -52,8 +56,8 @@ internal ref struct PatternMatch
     }
 
     /// <summary>
-    /// Returns the range of a capture. If the pattern has no captures, index 0 is the whole match. A position capture
-    /// has length -1.
+    /// Returns the range of a capture. If the pattern has no captures, index 0 is the whole match. A position capture,
+    /// "()", yields its 1-based position and the length -1.
     /// </summary>
     public readonly (int Start, int Length) Capture(int index, int start, int end)
     {
@@ -147,6 +151,7 @@ internal ref struct PatternMatch
         }
     }
 
+    /// <summary>Counts a step toward the instruction limit, in batches of 256. False if the limit is reached.</summary>
     private bool TryChargeStep()
     {
         if (_isAborted || ++_unchargedSteps < 256)
@@ -156,6 +161,7 @@ internal ref struct PatternMatch
         return !_isAborted;
     }
 
+    /// <summary>Greedy repetition ('*', '+'): tries the longest run first.</summary>
     private int MaxExpand(int s, int p, int classEnd)
     {
         int count = 0;
@@ -173,6 +179,7 @@ internal ref struct PatternMatch
         return -1;
     }
 
+    /// <summary>Lazy repetition ('-'): tries the shortest run first.</summary>
     private int MinExpand(int s, int p, int classEnd)
     {
         while (TryChargeStep())
@@ -216,6 +223,7 @@ internal ref struct PatternMatch
         return end;
     }
 
+    /// <summary>Matches %bxy: text between balanced delimiters x and y.</summary>
     private readonly int MatchBalance(int s, int p)
     {
         if (p + 1 >= _pattern.Length)
@@ -250,6 +258,7 @@ internal ref struct PatternMatch
         return MatchSet(before, p, setEnd - 1) || !MatchSet(after, p, setEnd - 1) ? -1 : setEnd;
     }
 
+    /// <summary>Matches a back reference, %1 to %9.</summary>
     private readonly int MatchBack(int s, byte digit)
     {
         int index = digit - '1';
@@ -260,6 +269,7 @@ internal ref struct PatternMatch
             ? s + length : -1;
     }
 
+    /// <summary>Returns the pattern position after one character class: a literal, '.', %x or [set].</summary>
     private readonly int ClassEnd(int p)
     {
         byte c = _pattern[p++];
@@ -323,6 +333,8 @@ internal ref struct PatternMatch
     {
         char c = (char)b;
         bool isAscii = b < 128;
+
+        // 0x20 converts the class letter to lower case. An upper-case letter negates the class.
         bool? matches = (char)(kind | 0x20) switch
         {
             'a' => char.IsAsciiLetter(c),

@@ -68,7 +68,7 @@ internal readonly unsafe struct LuaThread(nint handle)
 
     public void Pop(int count = 1) => LuaApi.lua_settop(handle, -count - 1);
 
-    /// <summary>Moves the value on top below the one at <paramref name="index"/>.</summary>
+    /// <summary>Moves the top value to <paramref name="index"/>, shifting the values above up (lua_insert).</summary>
     public void Insert(int index) => LuaApi.lua_rotate(handle, index, 1);
 
     public void Remove(int index)
@@ -92,6 +92,8 @@ internal readonly unsafe struct LuaThread(nint handle)
     public LuaType GetField(int index, ReadOnlySpan<byte> name)
     {
         Push(name);
+
+        // The push has shifted indexes that count from the top. The registry's pseudo-index is negative too, but fixed.
         return GetRaw(index < 0 && index > LuaApi.RegistryIndex ? index - 1 : index);
     }
 

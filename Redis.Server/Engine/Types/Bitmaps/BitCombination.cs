@@ -35,6 +35,8 @@ internal static class BitCombination
             case BitOperation.One:
                 return InExactlyOne(context, args, length);
             case BitOperation.Diff or BitOperation.Diff1 or BitOperation.AndOr:
+                // With X as the first source and Y as the OR of the other sources: DIFF is X AND NOT Y, DIFF1 is Y AND
+                // NOT X, and ANDOR is X AND Y.
                 byte[] others = Fold(context, args, BitOperation.Or, FirstSource + 1, length);
                 byte[] first = Fold(context, args, BitOperation.Or, FirstSource, length, count: 1);
                 if (operation == BitOperation.Diff1)
@@ -50,6 +52,10 @@ internal static class BitCombination
         }
     }
 
+    /// <summary>
+    /// Combines up to <paramref name="count"/> sources, starting at the argument index <paramref name="from"/>. A
+    /// single source is simply copied and padded.
+    /// </summary>
     private static byte[] Fold(CommandContext context, CommandArgs args, BitOperation operation, int from, int length,
         int count = int.MaxValue)
     {
@@ -69,6 +75,7 @@ internal static class BitCombination
         return result;
     }
 
+    /// <summary>BITOP ONE: the bits that are set in exactly one source.</summary>
     private static byte[] InExactlyOne(CommandContext context, CommandArgs args, int length)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];

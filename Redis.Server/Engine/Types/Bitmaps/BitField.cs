@@ -23,9 +23,10 @@ internal readonly record struct BitField(bool IsSigned, int Width)
     public void Set(Span<byte> bytes, long bit, long value) => Bitmap.SetField(bytes, bit, Width, (ulong)value);
 
     /// <summary>
-    /// Adds with the given overflow behaviour, and returns false on overflow with FAIL. <paramref name="value"/> itself
-    /// may be out of range, because BITFIELD SET calls this with the new value and an increment of 0. Overflow is
-    /// detected with Redis's arithmetic, which wraps around near the minimum value.
+    /// Adds with the given overflow behaviour. Returns false if the sum does not fit and the behaviour is FAIL.
+    /// <paramref name="value"/> itself may be out of range, because BITFIELD SET calls this with the new value and an
+    /// increment of 0. The overflow checks reproduce those of Redis, including their own 64-bit wraparound near the
+    /// minimum value.
     /// </summary>
     public bool TryAdd(long value, long increment, BitFieldOverflow overflow, out long result)
     {
@@ -45,6 +46,9 @@ internal readonly record struct BitField(bool IsSigned, int Width)
     private bool Overflows(long value, long increment)
     {
         long room = unchecked(Max - value);
+
+        // For i64, the subtraction wraps around if the value is negative, so room is then ignored. Underflows is the
+        // mirror image.
         return value > Max || (Width != 64 && increment > room) || (value >= 0 && increment > 0 && increment > room);
     }
 
@@ -54,6 +58,7 @@ internal readonly record struct BitField(bool IsSigned, int Width)
         return value < Min || (Width != 64 && increment < room) || (value < 0 && increment < 0 && increment < room);
     }
 
+    /// <summary>Keeps the low <see cref="Width"/> bits, and sign-extends them if the type is signed.</summary>
     private long Narrow(ulong bits)
     {
         int unused = 64 - Width;

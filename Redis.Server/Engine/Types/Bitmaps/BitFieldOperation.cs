@@ -10,7 +10,7 @@ internal enum BitFieldAction
     IncrementBy,
 }
 
-/// <summary>One GET, SET or INCRBY operation of BITFIELD.</summary>
+/// <summary>One GET, SET or INCRBY operation of BITFIELD. <c>Bit</c> is the field's bit offset.</summary>
 internal readonly record struct BitFieldOperation(BitFieldAction Action, BitField Field, long Bit, long Operand,
     BitFieldOverflow Overflow)
 {
@@ -23,6 +23,8 @@ internal ref struct BitFieldOperationReader(CommandContext context, CommandArgs 
     private readonly CommandContext _context = context;
     private readonly CommandArgs _args = args;
     private BitFieldOverflow _overflow = BitFieldOverflow.Wrap;
+
+    // The index of the next argument. The operations follow the command name and the key.
     private int _next = 2;
 
     /// <summary>Whether parsing stopped at an error. The error reply has already been written.</summary>
@@ -91,6 +93,8 @@ internal ref struct BitFieldOperationReader(CommandContext context, CommandArgs 
         }
 
         bool isSigned = type[0] == 'i';
+
+        // Clamp before the cast, so that a huge width stays invalid instead of wrapping around.
         field = new BitField(isSigned, (int)Math.Clamp(width, 0, 65));
         return field.Width >= 1 && field.Width <= (isSigned ? 64 : 63);
     }

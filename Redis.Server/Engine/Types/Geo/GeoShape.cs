@@ -13,6 +13,8 @@ internal readonly record struct GeoShape
     private const double MercatorMax = 20037726.37;
 
     private readonly bool _isCircle;
+
+    // For a circle, both _width and _height hold the radius.
     private readonly double _width;
     private readonly double _height;
 
@@ -43,7 +45,8 @@ internal readonly record struct GeoShape
         new(centre, isCircle: false, width, height);
 
     /// <summary>
-    /// Creates the shape for a polygon. Candidates are searched in the circle that encloses its bounds.
+    /// Creates the shape for a polygon. The search covers the circle around the polygon's bounding box, and then tests
+    /// each point against the polygon.
     /// </summary>
     public static GeoShape FromPolygon(GeoPolygon polygon)
     {
@@ -81,8 +84,8 @@ internal readonly record struct GeoShape
     }
 
     /// <summary>
-    /// Returns the cells to search: the centre's cell and those of its eight neighbours that can overlap the shape.
-    /// They are in Redis's search order, which determines the order of unsorted replies.
+    /// Returns the geohash cells to search: the centre's cell and those of its eight neighbours that can overlap the
+    /// shape. They are in Redis's search order, which determines the order of unsorted replies.
     /// </summary>
     public CellList Cells()
     {
@@ -97,6 +100,9 @@ internal readonly record struct GeoShape
 
         CellList cells = default;
         GeoBox box = cell.Box();
+
+        // A neighbour is needed only if the shape reaches that edge of the centre's cell. As in Redis, all neighbours
+        // are searched at the coarsest step.
         bool north = step < 2 || box.North <= bounds.North;
         bool south = step < 2 || box.South >= bounds.South;
         bool east = step < 2 || box.East <= bounds.East;
@@ -124,7 +130,8 @@ internal readonly record struct GeoShape
             && cell.Move(-1, 0).Box().West <= bounds.West;
 
     /// <summary>
-    /// Estimates the finest geohash step at which nine cells cover a circle. Near the poles it is coarser.
+    /// Estimates the finest geohash step (precision, in bits per coordinate) at which nine cells cover a circle. Near
+    /// the poles the step is coarser. The constants are those of Redis's geohashEstimateStepsByRadius.
     /// </summary>
     private static int EstimateStep(double radius, double latitude)
     {

@@ -52,7 +52,7 @@ internal static class HllDense
         }
     }
 
-    /// <summary>Raises each byte of <paramref name="maxima"/> to the register of the same index.</summary>
+    /// <summary>Sets each <paramref name="maxima"/>[i] to the greater of itself and register i.</summary>
     public static void MergeInto(ReadOnlySpan<byte> registers, Span<byte> maxima)
     {
         for (; registers.Length >= 3; registers = registers[3..], maxima = maxima[4..])

@@ -2,7 +2,10 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Engine;
 
-/// <summary>A sorted set: a listpack while it is small, and permanently a hash table with a tree after that.</summary>
+/// <summary>
+/// A sorted set. It is a listpack while it is small. Once it outgrows the listpack limits, it becomes a hash table plus
+/// a tree ordered by score, and never converts back.
+/// </summary>
 internal sealed class SortedSetValue : RedisObject
 {
     private SortedSetPack _pack;
@@ -20,6 +23,7 @@ internal sealed class SortedSetValue : RedisObject
 
     public override int Count => _table?.Count ?? _pack.Count;
 
+    // 40 bytes are the estimate for this object itself.
     public override long MemoryBytes => 40 + (_table?.MemoryBytes ?? HeapSize.Array(_pack.Pack.Capacity));
 
     /// <summary>The listpack of a small set, for RDB; null once it is a table.</summary>
@@ -122,11 +126,12 @@ internal sealed class SortedSetValue : RedisObject
         return position == ListPack.None ? -1 : _pack.RankAt(position);
     }
 
+    /// <summary>The ranks of the members whose scores lie in the range.</summary>
     public RankRange Within(ScoreRange range) => range.IsEmpty ? RankRange.Empty : Within(range.Start, range.End);
 
     public RankRange Within(LexRange range) => range.IsEmpty ? RankRange.Empty : Within(range.Start, range.End);
 
-    /// <summary>The entry of <paramref name="rank"/>, if there is one.</summary>
+    /// <summary>Returns a cursor at the member with the given rank.</summary>
     public SortedSetCursor Seek(int rank) => _table == null
         ? new SortedSetCursor(_pack, _pack.Seek(rank))
         : new SortedSetCursor(_table.Order.Seek(rank));
@@ -158,9 +163,11 @@ internal sealed class SortedSetValue : RedisObject
     public override RedisObject Freeze() =>
         _table == null ? Clone() : new SortedSetValue(_table.Freeze());
 
+    /// <summary>The listpack's bytes, to be stored inline in the key's record; the default for a table.</summary>
     public override PackedValue Pack() =>
         _table == null ? new PackedValue(RecordKind.SortedSet, _pack.Pack.Bytes) : default;
 
+    /// <summary>Copies the listpack out of the key's record into its own memory.</summary>
     public override void DetachFromRecord() => _pack.Detach();
 
     public override void AddTo(ref Digest digest)
@@ -175,8 +182,9 @@ internal sealed class SortedSetValue : RedisObject
     }
 
     /// <summary>
-    /// Adds the members to the digest in an order-independent way, because the copy that <see cref="Freeze"/> returns
-    /// has no tree and cannot be walked in score order.
+    /// Adds the members to the digest (the hash by which nodes compare their data), and yields the bytes hashed in each
+    /// step. The result is independent of order, because this may run on the copy-on-write copy from
+    /// <see cref="Freeze"/>, which has no tree and cannot be walked in score order.
     /// </summary>
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {

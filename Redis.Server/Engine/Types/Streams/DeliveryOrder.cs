@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// An index of a group's pending entries by delivery time and then id. It is derived data, built on the first claim
-/// that needs it.
+/// An index of a consumer group's pending entries, ordered by delivery time and then by id. It is derived from the
+/// pending entries list, and built only when a command that claims entries first needs it.
 /// </summary>
 internal sealed class DeliveryOrder(MemoryCounter memory)
 {
@@ -26,6 +26,8 @@ internal sealed class DeliveryOrder(MemoryCounter memory)
             memory.Bytes -= BytesPerEntry;
     }
 
-    /// <summary>Subtracts the index's memory from the stream's memory counter when its group is deleted.</summary>
+    /// <summary>
+    /// Subtracts the index's memory from the stream's memory counter when the consumer group is deleted.
+    /// </summary>
     public void Release() => memory.Bytes -= (long)BytesPerEntry * _entries.Count;
 }

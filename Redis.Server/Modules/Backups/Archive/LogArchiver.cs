@@ -7,19 +7,22 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Copies committed entries to backup-to while this node leads, for point-in-time recovery.</summary>
+/// <summary>
+/// While this node leads, copies committed entries to the backup store (the option backup-to), for point-in-time
+/// recovery.
+/// </summary>
 /// <remarks>
 /// <para>
-/// After each upload the leader commits a checkpoint (<see cref="ArchiveState"/>). Every node keeps the entries after
-/// the checkpoint when it compacts its log, so a new leader continues without a gap. The leader also commits a
-/// checkpoint before each periodic upload. The timestamp of that entry proves to a restore that the archive is complete
-/// up to that time, even if the group was idle.
+/// After each upload the leader commits a checkpoint, a log entry that records the last archived entry
+/// (<see cref="ArchiveState"/>). Every node keeps the entries after the checkpoint when it compacts its log, so a new
+/// leader continues without a gap. The leader also commits a checkpoint before each periodic upload. The timestamp of
+/// that entry proves to a restore that the archive is complete up to that time, even if the group was idle.
 /// </para>
 /// <para>
 /// The amount of log that is kept for the archive is bounded (<see cref="SnapshotManager.RetainAfter"/>), so a slow or
 /// failed store never fills the disk. If entries were discarded before they were archived, the leader reports a gap and
-/// stores its latest snapshot as a new base, from which later replays start. Only the moments inside the gap cannot be
-/// restored.
+/// stores its latest snapshot as a new "base", from which later replays start. Only the moments inside the gap cannot
+/// be restored.
 /// </para>
 /// </remarks>
 internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDisposable
@@ -60,11 +63,11 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((services.Host.Time
         - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt))) / 1000.0) - Interval.TotalSeconds);
 
-    /// <summary>Whether a gap has ended within the last day. Thread-safe.</summary>
+    /// <summary>Whether the archive has a gap whose end lies within the last day. Thread-safe.</summary>
     public bool HasRecentGap =>
         _state.Current.GapTo is > 0 and long end && services.Host.Time - end < TimeSpan.MillisecondsPerDay;
 
-    /// <summary>The text that <c>status</c> shows, or null. Thread-safe.</summary>
+    /// <summary>The warning that the <c>status</c> subcommand shows, or null. Thread-safe.</summary>
     public string? Warning =>
         OverdueSeconds > LateSeconds ? $"the log archive is {OverdueSeconds:0} s overdue; the leader's log says why"
         : HasRecentGap && _state.Current is var state
@@ -201,9 +204,9 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     }
 
     /// <summary>
-    /// Returns the entry after which archiving continues, normally the checkpoint. The store may not reach the
-    /// checkpoint, because backup-to has changed or differs between nodes. Then archiving restarts at the first entry,
-    /// or with a base snapshot if that entry has been compacted.
+    /// Returns the entry after which archiving continues, normally the checkpoint. The store's files may end before the
+    /// checkpoint, if backup-to has changed or differs between nodes. Then archiving restarts at the first entry, or
+    /// with a base snapshot if that entry has been compacted.
     /// </summary>
     private LogPoint FindStart(IBackupStore store)
     {
@@ -221,18 +224,25 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
         }
     }
 
-    /// <summary>Estimates the backlog from the average size of an entry.</summary>
+    /// <summary>
+    /// Whether so much is unarchived that an upload should not wait for the interval. The bytes are estimated as the
+    /// number of unarchived entries times the average size of an entry.
+    /// </summary>
     private bool HasLargeBacklog(ArchiveWriter writer) => Consensus.Read((server, log) =>
         (double)(server.Cursors.Committed - writer.Position.Index) * log.FileSize
             / (log.Last.Index - log.Base.Index + 1)
             > Math.Min(MaxBacklogBytes, services.Options.Raft.LogMaxFileSize / 16), false);
 
-    /// <summary>Adds committed entries until the segment is full; false if the next one has been compacted.</summary>
+    /// <summary>
+    /// Adds committed entries to the writer until its archive file is full or <paramref name="through"/> is reached.
+    /// Returns false if the next entry has already been compacted away.
+    /// </summary>
     private bool Fill(ArchiveWriter writer, long through)
     {
         bool isInLog = true;
         while (isInLog && !writer.IsFull && writer.NextIndex <= through)
         {
+            // Read returns its last argument, null, if the node has stopped.
             isInLog = Consensus.Read<bool?>((_, log) =>
             {
                 // The payloads are pooled, and valid only under the lock.

@@ -5,8 +5,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The snapshot and the log in a node's data directory, as a source for a replay. Opening a log may truncate a torn
-/// tail, so this class works on a copy of the log, and neither locks nor changes the directory.
+/// The snapshot and the log in a node's data directory, as a source for a point-in-time restore. Opening a log may
+/// truncate a torn tail, so this class works on a copy of the log, and neither locks nor changes the directory.
 /// </summary>
 internal sealed class DirectoryHistory : IHistorySource
 {
@@ -26,8 +26,8 @@ internal sealed class DirectoryHistory : IHistorySource
         (_path, _stop) = (path, stop);
         try
         {
-            // Open the snapshot before copying the log. A running node may replace the snapshot meanwhile with one that
-            // is newer than the copied log.
+            // Open the snapshot before copying the log. In the opposite order, a running node could replace the
+            // snapshot in between with one that is newer than the copied log.
             string snapshot = Path.Combine(path, DirectoryCheck.FindSnapshot(path));
             _snapshot = File.Exists(snapshot)
                 ? new FileStream(
@@ -62,6 +62,9 @@ internal sealed class DirectoryHistory : IHistorySource
         ];
     }
 
+    /// <summary>
+    /// Returns the directory's snapshot as a starting point for the replay, unless it is past the target.
+    /// </summary>
     public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target)
     {
         if (group == BackupName.ShortId(_groupId) && ReadSnapshotPosition() is { } last

@@ -2,7 +2,11 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Combines the snapshots and entries of several sources into the log of each group.</summary>
+/// <summary>
+/// Reassembles each Raft group's log for a point-in-time restore, from several sources (backup stores and nodes' data
+/// directories). A source offers snapshots, and "ranges" of consecutive entries: archived log segments, or a node's own
+/// log. Groups are identified by their short id, the first characters of the full id.
+/// </summary>
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {
     private List<LogRange> _ranges = [.. sources.SelectMany(source => source.ListRanges())];
@@ -10,7 +14,10 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <summary>All ranges, as of the last listing.</summary>
     public IReadOnlyList<LogRange> Ranges => _ranges;
 
-    /// <summary>The snapshots from which a replay to the target can begin, the newest first.</summary>
+    /// <summary>
+    /// The snapshots from which a replay to the target can begin, the newest first. The empty state comes last, if the
+    /// log is available from its first entry.
+    /// </summary>
     public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) => sources
         .SelectMany(source => source.FindBases(group, target))
         .OrderByDescending(found => (found.Time, found.Index))
@@ -25,6 +32,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         LogRange? end = null;
         foreach (LogRange range in _ranges.Where(range => range.Group == group).OrderBy(range => range.First))
         {
+            // A node's log counts even if it adds no entry: it shows that nothing happened after the index.
             if (range.First <= index + 1 && (range.Last > index || (range.Last == index && range.IsNodeLog)))
                 (end, index) = (range, range.Last);
         }
@@ -55,8 +63,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             {
                 if (entry.Index > index)
                 {
-                    // Log matching (Raft paper, section 5.3): entries continue a log only if their predecessor is in
-                    // it.
+                    // Log matching (Raft paper, section 5.3): the entry before this one in the range must have the same
+                    // id and, if known, the same timestamp as the entry that was returned last.
                     if (entry.Index != index + 1
                         || (expected is { } last && (previous, previousTime ?? last.Time) != (last.Id, last.Time)))
                     {
@@ -74,7 +82,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     }
 
     /// <summary>
-    /// Opens a range that contains the given index. Archived entries are preferred, because they are committed.
+    /// Opens a range that contains the given index. Archived entries are preferred, because they are known to be
+    /// committed, whereas a node's log may end with uncommitted entries.
     /// </summary>
     private (LogRange Range, LogExcerpt Excerpt)? Open(
         string group, long index, HashSet<string> tried, List<string> problems)

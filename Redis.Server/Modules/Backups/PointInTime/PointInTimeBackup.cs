@@ -3,8 +3,9 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Builds an ordinary backup of a past moment in a temporary directory, by replaying each group's log. The cluster is
-/// not touched until that backup is restored like any other.
+/// Builds an ordinary backup of a past moment in a temporary directory, by replaying the log of each Raft group
+/// (shard). This is the first step of a point-in-time restore. The cluster is not touched until that backup is restored
+/// like any other.
 /// </summary>
 internal sealed class PointInTimeBackup(ToolContext context, CancellationToken stop) : IDisposable
 {
@@ -17,7 +18,9 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         : new StoreHistory(BackupStores.Open(path, timeout, stop), stop));
 
     /// <param name="target">The moment to restore.</param>
-    /// <param name="cluster">A prefix of a group's id, or empty. An index refers to this group's log.</param>
+    /// <param name="cluster">
+    /// A prefix of a group's id, or empty. If the target is a log index, it refers to this group's log.
+    /// </param>
     /// <param name="replacedGroups">Returns the ids of the groups whose data will be replaced.</param>
     /// <exception cref="IOException">The moment cannot be restored; the message says why.</exception>
     public (IBackupStore Store, string Name) Build(
@@ -29,7 +32,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         if (target.IsIndex && cluster.Length == 0 && groups[0].Topology is { Groups.Count: > 1 })
             throw new IOException("each group has its own indexes: name the group with --cluster, or use --until");
 
-        // Replay the other groups to the same time. A group without slots is skipped if it has no history.
+        // Replay the other groups to the same time. The replayed state (Topology) lists them, so the list grows during
+        // the loop. A group is skipped if it owns no hash slots and has no snapshot to replay from.
         RecoveryTarget sameTime = RecoveryTarget.Until(groups[0].Time);
         for (int i = 0; i < groups.Count; i++)
         {
@@ -65,11 +69,13 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         if (all.Count == 0)
             throw new IOException($"there is no archived log{(cluster.Length > 0 ? $" of cluster {cluster}" : "")}");
 
-        // Prefer groups whose log begins before the target. That excludes a new cluster that replaces a lost one and
-        // already archives to the same store.
+        // A new cluster that replaces a lost one may already archive to the same store. To exclude it, prefer groups
+        // whose log begins before the target.
         List<string> existing = all.FindAll(group =>
             history.Ranges.Any(range => range.Group == group && target.Includes(range.First, range.From)));
         List<string> candidates = existing.Count > 0 ? existing : all;
+
+        // If the choice is still open, prefer the groups whose data is about to be replaced.
         if (candidates.Count > 1 && cluster.Length == 0
             && candidates.Intersect(replacedGroups().Select(BackupName.ShortId)).ToList() is [_, ..] own)
         {
@@ -94,6 +100,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         int[][] slots = [.. ranges.Select(own =>
             own.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Order().ToArray())];
         int owned = slots.SelectMany(own => own).Distinct().Count();
+
+        // Refuse if a slot is marked as migrating, is owned by two groups, or is assigned but owned by no group.
         if (ranges.Any(own => own.Any(range => range.Role != SlotRole.Stable)) || owned < slots.Sum(own => own.Length)
             || groups.Exists(group => group.Topology?.Assigned > owned))
         {

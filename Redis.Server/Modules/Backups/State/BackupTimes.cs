@@ -14,19 +14,23 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     // The holder renews the lease every few seconds.
     private const long LeaseMilliseconds = 15_000;
 
-    // The node that took the last backup gets a head start of the interval divided by this number. So the same node
-    // normally takes all backups, and they end up in one directory even if the nodes do not share it.
+    // The node that took the last backup gets a head start: other nodes wait longer, by the backup interval divided by
+    // this number. So the same node normally takes all backups, and they end up in one directory even if the nodes do
+    // not share it.
     private const int TakeoverDivisor = 10;
 
+    // The node that holds the lease, or held it last.
     private string _node = "";
     private bool _isRunning;
     private long _renewedAt;
     private long _lastAt;
 
-    /// <summary>The cluster time of the last backup, in milliseconds; 0 if none is known. Thread-safe.</summary>
+    /// <summary>
+    /// When the last backup ended, by the log's timestamps, in milliseconds; 0 if none is known. Thread-safe.
+    /// </summary>
     public long LastAt => Volatile.Read(ref _lastAt);
 
-    /// <summary>Acquires or renews the lease; false if no backup is due, or another node holds it.</summary>
+    /// <summary>Acquires or renews the lease; false if no backup is due, or another node holds the lease.</summary>
     /// <param name="node">The node's name.</param>
     /// <param name="interval">Milliseconds from one backup to the next.</param>
     public bool TryBegin(string node, long interval)

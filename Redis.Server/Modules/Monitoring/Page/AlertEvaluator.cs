@@ -3,8 +3,8 @@ using System.Globalization;
 namespace Redis.Server.Modules.Monitoring;
 
 /// <summary>
-/// Evaluates the <see cref="AlertRules"/> on the members' reports, for the cluster page. It omits the two rules that
-/// only Prometheus can observe: several clusters in one job, and a failed scrape.
+/// Evaluates the <see cref="AlertRules"/> on the members' status reports, for the cluster's monitoring web page. It
+/// omits the two rules that only Prometheus can observe: several clusters in one Prometheus job, and a failed scrape.
 /// </summary>
 internal static class AlertEvaluator
 {
@@ -15,6 +15,7 @@ internal static class AlertEvaluator
     /// <param name="members">All members. The last report of a member that no longer responds is ignored.</param>
     public static IReadOnlyList<PageWarning> Evaluate(int leader, IReadOnlyList<MemberReport> members)
     {
+        // Trouble is empty if the member's latest report is current.
         MemberReport[] fresh = [.. members.Where(member => member is { Trouble: "", Latest: not null })];
         List<PageWarning> firing = [];
         if (leader == 0 && members.Count > 0)
@@ -26,6 +27,7 @@ internal static class AlertEvaluator
                 ("value", Number((long)member.Lag!.Silence))));
         }
 
+        // Each member's clock offset is measured against the median offset.
         double[] clocks = [.. fresh.Select(member => member.ClockAhead).Order()];
         foreach (MemberReport member in fresh)
             firing.AddRange(Evaluate(member, member.Latest!, member.ClockAhead - clocks[(clocks.Length - 1) / 2]));
@@ -51,6 +53,8 @@ internal static class AlertEvaluator
     private static IEnumerable<PageWarning> Evaluate(MemberReport member, NodeReport node, double clockAhead)
     {
         (string, string) instance = ("instance", member.Address);
+
+        // DiskFree is negative if unknown. Snapshot is the size of the latest snapshot in bytes.
         if (node.DiskFree >= 0 && node.DiskFree < AlertRules.MinFreeDiskBytes + (2 * node.Snapshot))
             yield return AlertRules.DiskFull.Fire(instance, ("value", Size(node.DiskFree)));
 

@@ -6,8 +6,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Bootstraps a cluster from the append-only file that a Redis has left in the data directory. There may be an RDB file
-/// as well, and no file records whether appendonly was on, so whichever was written last is loaded.
+/// Bootstraps a cluster from the append-only file that a Redis has left in the data directory. The directory may hold
+/// an RDB file as well. Nothing there records whether that Redis ran with appendonly on, so the newer of the two files
+/// is loaded.
 /// </summary>
 internal sealed class AppendOnlyImport(ServerOptions options, CommandContext context, ILogger logger) : IInitialData
 {
@@ -32,6 +33,7 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
             if (hasRdbPreamble)
                 file.Position = load.LoadRdb(file);
 
+            // The number of bytes of an incomplete command at the end of the file; 0 if there is none.
             long truncated = commands.Run(file, load.Stop);
             if (truncated > 0 && part != files.Parts[^1])
             {
@@ -53,6 +55,7 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
     private AppendOnlyFiles? Find() =>
         AppendOnlyFiles.Find(options.Directory, TextOf("appenddirname"), TextOf("appendfilename"));
 
+    /// <summary>Whether the append-only file is at least as recent as the RDB file.</summary>
     /// <exception cref="StorageException">The timestamps cannot be trusted.</exception>
     private bool IsNewer(AppendOnlyFiles files, string rdb)
     {

@@ -3,8 +3,9 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Rewrites MSETEX, and SET with conditions such as IFEQ (Valkey 8.1, Redis 8.4), as plain SET. The condition can be
-/// dropped, because the upstream Redis replicates these commands only if it held.
+/// When this cluster replicates from a newer Redis, rewrites MSETEX, and SET with conditions such as IFEQ (Valkey 8.1,
+/// Redis 8.4), as ordinary SET commands. The condition can be dropped, because the upstream Redis replicates a command
+/// only if its condition was true.
 /// </summary>
 internal static class NewerCommandRewriter
 {
@@ -13,6 +14,7 @@ internal static class NewerCommandRewriter
 
     public static void Translate(CommandArgs args, RespWriter commands)
     {
+        // The range of the key-value arguments in "SET key value options" or "MSETEX numkeys key value ... options".
         (int first, int end) = args.Is(0, "set"u8) ? (1, 3) : (2, 2 + (2 * KeyCount(args)));
         List<int> options = [];
         for (int i = end; i < args.Count; i++)

@@ -2,7 +2,10 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Executes commands of the upstream Redis with the privileges of a master. Apply thread only.</summary>
+/// <summary>
+/// Executes the replication stream of the "source", the external Redis of which this cluster is a replica (REPLICAOF).
+/// As on a Redis replica, these commands may write although clients may not. Apply thread only.
+/// </summary>
 internal sealed class SourceCommands(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -10,7 +13,7 @@ internal sealed class SourceCommands(CommandContext context)
     /// <summary>Receives the replies, which are only checked for errors.</summary>
     private RespWriter Reply { get; } = new();
 
-    /// <summary>Executes the commands of an entry. The first failure stops replication from this source.</summary>
+    /// <summary>Executes the commands in one log entry. The first failure stops replication from this source.</summary>
     /// <returns>The source with its new offset, and the failure if there was one.</returns>
     public ReplicationSource Run(ReplicationSource source, ReadOnlySpan<byte> commands)
     {
@@ -23,7 +26,7 @@ internal sealed class SourceCommands(CommandContext context)
             context.Options = options with { ProtoMaxBulkLen = Array.MaxLength, Databases = int.MaxValue };
         }
 
-        context.IsInTransaction = true; // keeps blocking commands from blocking: the source has served them
+        context.IsInTransaction = true; // blocking commands must not block: they already completed on the source
         context.Databases.SuspendExpiry();
         context.Replacement.IsApplyingUpstream = true;
         try
@@ -69,6 +72,7 @@ internal sealed class SourceCommands(CommandContext context)
         return source with { Offset = source.Offset + done, Database = database, StopReason = refusal ?? "" };
     }
 
+    /// <summary>Runs a command of a newer Redis as equivalent commands that this server knows.</summary>
     private string? RunRewritten(CommandArgs args, int database)
     {
         using RespWriter words = new();
@@ -86,6 +90,7 @@ internal sealed class SourceCommands(CommandContext context)
         return refusal;
     }
 
+    /// <summary>Runs one command. Returns null on success, otherwise the reason for stopping replication.</summary>
     private string? Run(CommandArgs args, int database)
     {
         if (SourceCommandClassifier.Resolve(context, args, database, out Command? row) is { } reason)

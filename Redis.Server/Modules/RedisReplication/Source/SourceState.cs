@@ -4,15 +4,18 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The replicated state of the cluster as a replica of an upstream Redis. The choice of source, its RDB file and its
-/// commands all arrive as log entries. Every node therefore knows the applied offset, and a new leader resumes from
-/// there without applying anything twice. Apply thread only, except where a method or property is documented otherwise.
+/// The replicated state of the cluster as a replica of an upstream Redis, the "source". The choice of source, its RDB
+/// file and its commands all arrive as log entries. Every node therefore knows the applied offset, and a new leader
+/// resumes from there without applying anything twice. Apply thread only, except where a method or property is
+/// documented otherwise.
 /// </summary>
 internal sealed class SourceState(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-source";
 
     private readonly SourceCommands _commands = new(context);
+
+    // Loads the RDB file of a full sync into separate databases (its Copy), and swaps them in at the end (Adopt).
     private readonly DataReplacement _replacement = context.Replacement;
     private volatile ReplicationSource? _source;
 
@@ -48,7 +51,10 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         Source = null;
     }
 
-    /// <summary>Whether a replication entry is cheap enough for a network thread to apply.</summary>
+    /// <summary>
+    /// Whether a replication entry is cheap enough to be applied inline on a network thread, instead of on the
+    /// dedicated apply thread.
+    /// </summary>
     public bool IsQuick(ReadOnlySpan<byte> payload) => SourcePayload.StepOf(payload) switch
     {
         SourceStep.FullSyncChunk => _replacement.Copy is not { IsFull: true },
@@ -60,8 +66,8 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// <summary>Applies a replication entry (<see cref="SourcePayload"/>).</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
-        (long number, long offset) = SourcePayload.PositionOf(payload);
-        if (_source is not { StopReason: "" } source || source.SourceId != number)
+        (long sourceId, long offset) = SourcePayload.PositionOf(payload);
+        if (_source is not { StopReason: "" } source || source.SourceId != sourceId)
             return; // the entry was proposed for a source that has since been abandoned
 
         ReadOnlySpan<byte> bytes = payload[SourcePayload.HeaderSize..];
@@ -83,12 +89,16 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
                     ? source with { ReplicationId = Encoding.ASCII.GetString(bytes), Offset = offset, Database = 0 }
                     : source with { StopReason = refusal };
                 break;
+
+            // Commands at any other offset do not continue the applied stream, and are ignored.
             case SourceStep.Commands when offset == source.Offset:
                 Source = _commands.Run(source, bytes);
                 break;
             case SourceStep.ReplicationIdChanged:
                 Source = source with { ReplicationId = Encoding.ASCII.GetString(bytes) };
                 break;
+
+            // The source itself replicates from this cluster.
             case SourceStep.LoopDetected:
                 End();
                 break;
@@ -119,8 +129,8 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     private static ReplicationSource Read(string text)
     {
         return text.Split('\n', 3) is [var numbers, var host, var refusal]
-            && numbers.Split(' ') is [var number, var port, var offset, var database, var replicationId]
-            ? new ReplicationSource(Parse(number), host, (int)Parse(port))
+            && numbers.Split(' ') is [var sourceId, var port, var offset, var database, var replicationId]
+            ? new ReplicationSource(Parse(sourceId), host, (int)Parse(port))
             {
                 Offset = Parse(offset),
                 Database = (int)Parse(database),
