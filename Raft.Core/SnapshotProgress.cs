@@ -1,6 +1,10 @@
 namespace Raft.Core;
 
-/// <summary>The progress of a snapshot transfer to one peer.</summary>
+/// <summary>
+/// The leader's record of a snapshot transfer to one peer. The peer's "offset" is the number of bytes that it has
+/// received. Each request carries a round number, which the leader increases over time and the peer echoes, so that the
+/// leader can tell new replies from old ones.
+/// </summary>
 internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
 {
     /// <summary>
@@ -13,7 +17,10 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
 
     public SnapshotId Id => Snapshot.Id;
 
-    /// <summary>Whether the host asked for the transfer, so that it continues although the log would suffice.</summary>
+    /// <summary>
+    /// Whether the application explicitly asked for this transfer. It then continues even if the peer could catch up
+    /// from the log.
+    /// </summary>
     public bool IsForced { get; set; }
 
     /// <summary>The snapshot's configuration, encoded for the requests.</summary>
@@ -53,8 +60,9 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
     public void OnOffsetQueried(TimeSpan time) => LastProgressAt = time;
 
     /// <summary>
-    /// Records the peer's offset. A lower offset than before is a stale reply while chunks are flowing, but it is
-    /// accepted in reply to a query, because the peer may have restarted and lost its partial snapshot.
+    /// Records the peer's offset. While chunks are flowing, a lower offset than before comes from a stale reply and is
+    /// ignored. In the reply to a query, a lower offset is accepted, because the peer may have restarted and lost its
+    /// partial snapshot.
     /// </summary>
     public void Acknowledge(long received, long round, TimeSpan time)
     {

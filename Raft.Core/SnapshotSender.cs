@@ -2,11 +2,15 @@ namespace Raft.Core;
 
 /// <summary>
 /// The leader's side of InstallSnapshot (Raft paper, section 7). Chunks are pipelined within a window, starting at the
-/// offset that the follower reports.
+/// offset that the follower reports. Each request carries the leader's current round number, which the follower echoes
+/// in its reply. <c>MarkRound</c> increases that number, so that replies to later requests can be recognized.
 /// </summary>
 internal sealed class SnapshotSender(RaftState state)
 {
-    /// <summary>Starts sending the latest snapshot by asking the peer how many bytes of it are already there.</summary>
+    /// <summary>
+    /// Starts sending the latest snapshot by asking the peer how many bytes of it the peer already has. A witness (a
+    /// voter without data) gets only the snapshot's metadata.
+    /// </summary>
     public void Begin(Peer peer)
     {
         peer.BecomeSnapshot(
@@ -57,6 +61,7 @@ internal sealed class SnapshotSender(RaftState state)
                 return true;
             }
 
+            // Time the round trip of this chunk, to adapt the window size.
             if (peer.Window.CanMeasure && state.Leadership!.MayMarkRound)
                 peer.Window.StartMeasurement(state.Leadership.MarkRound(state.Now), state.Now);
 

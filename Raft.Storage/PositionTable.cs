@@ -1,7 +1,7 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The file positions of consecutive entries, in little more than two bytes each: a position is stored as a 16-bit
+/// The file positions of consecutive log entries, in little more than two bytes each: a position is stored as a 16-bit
 /// offset from the first position in its group of 32 entries. If an offset does not fit, as after a large entry, the
 /// table switches to full 64-bit positions.
 /// </summary>
@@ -9,8 +9,11 @@ internal sealed class PositionTable(int size)
 {
     private const int GroupBits = 5;
 
+    // The first position of each group, and the offset of each entry from that position.
     private readonly ulong[] _groups = new ulong[size >> GroupBits];
     private ushort[]? _distances = new ushort[size];
+
+    // The full positions, which replace the offsets; null as long as all offsets fit.
     private ulong[]? _wide;
     private bool _isEmpty = true;
 
@@ -20,6 +23,8 @@ internal sealed class PositionTable(int size)
     public void Set(int slot, ulong position)
     {
         ref ulong first = ref _groups[slot >> GroupBits];
+
+        // The first entry of a group sets its base position. In an empty table, that entry may be in any slot.
         if (_isEmpty || (slot & ((1 << GroupBits) - 1)) == 0)
         {
             first = position;

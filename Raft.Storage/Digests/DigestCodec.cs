@@ -1,9 +1,10 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Encodes and decodes the frames of <see cref="StateDigests"/>. Numbers are little-endian. A digest is a flag that
-/// says whether there is one (1 byte), its version (8), its value (16, the high half first) and its cost in ticks (8).
-/// A list of members is a count and the ids (4 each).
+/// Encodes and decodes the messages with which members compare digests of their states (<see cref="StateDigests"/>).
+/// Numbers are little-endian. A digest is a flag that says whether there is one (1 byte), its version (8), its value
+/// (16, the high half first) and its cost, which is the time taken to compute it, in TimeSpan ticks (8). A list of
+/// members is a count and the ids (4 each).
 /// </summary>
 internal static class DigestCodec
 {
@@ -29,8 +30,8 @@ internal static class DigestCodec
     }
 
     /// <summary>
-    /// Writes a verdict: the outcome (1 byte), the log index, the members that agree, the members that differ, the
-    /// majority's digest, and the highest cost in ticks.
+    /// Writes a verdict, which is the leader's result of a comparison: the outcome (1 byte), the log index, the members
+    /// that agree, the members that differ, the majority's digest, and the highest cost in ticks.
     /// </summary>
     public static void WriteVerdict(IFrameQueue? queue, DigestVerdict verdict)
     {
@@ -79,6 +80,10 @@ internal static class DigestCodec
             .Put((long)(ulong)(value >> 64)).Put((long)(ulong)value).Put(cost.Ticks);
     }
 
+    /// <summary>
+    /// Queues a frame: length (4 bytes), kind (1), body. The queue is null if there is no link to the peer, and the
+    /// frame is then dropped.
+    /// </summary>
     private static void Write(IFrameQueue? queue, PeerFrame kind, byte[] body) =>
         queue?.Append(PeerCodec.HeaderSize + body.Length, (kind, body), static (span, in frame) =>
             new ByteWriter(span).Put(span.Length - sizeof(int)).Put((byte)frame.kind).Put(frame.body).End());

@@ -11,13 +11,15 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// <para>
 /// The leader names a log index. Each member captures its state when it has applied exactly that entry, and replies
-/// with a digest. The leader then sends all members the digest that a majority of the voters has, if there is one, and
-/// each member compares its own digest with that one. Nothing is written to the log.
+/// with a digest. The leader then sends all members the digest that a majority of the voters has, if there is such a
+/// majority. This message is the "verdict", and each member compares its own digest with it. Nothing is written to the
+/// log.
 /// </para>
 /// <para>
 /// A member that differs stops serving, applying and leading (<see cref="RaftServer.RequireSnapshot"/>), copies its
-/// files, and asks for a snapshot. A leader sends one only if its own digest was the majority's. The member keeps its
-/// vote and its log throughout, so it still counts towards the quorum and nothing that it has acknowledged is lost.
+/// data files for later diagnosis, and asks the leader for a snapshot. The leader sends the snapshot only if its own
+/// digest was the majority's. The member keeps its vote and its log throughout, so it still counts towards the quorum
+/// and nothing that it has acknowledged is lost.
 /// </para>
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
@@ -41,8 +43,12 @@ public sealed class StateDigests
     private readonly List<Call> _calls = [];
     private volatile OwnDigest? _own;
     private volatile bool _isDiverged;
+
+    // Whether the data files are being copied for diagnosis, and the thread that copies them.
     private volatile bool _isPreserving;
     private BackgroundThread? _preserver;
+
+    // The log index at which the leader has requested a digest.
     private long _awaitedIndex;
     private long _askAgainAt;
 
@@ -56,7 +62,8 @@ public sealed class StateDigests
     }
 
     /// <summary>
-    /// Raised under the consensus lock when <see cref="IsDiverged"/> has changed, with its new value.
+    /// Raised under the consensus lock (the lock that guards the Raft server) when <see cref="IsDiverged"/> has
+    /// changed, with its new value.
     /// </summary>
     public event Action<bool>? DivergedChanged;
 
@@ -66,12 +73,12 @@ public sealed class StateDigests
     /// <summary>When this member was last found to differ, since its start; null if it never was.</summary>
     public DateTimeOffset? DivergedAt { get; private set; }
 
-    /// <summary>The latest comparison that was not inconclusive; null before the first.</summary>
+    /// <summary>The latest conclusive comparison; null before the first.</summary>
     public StateComparison? Latest { get; private set; }
 
     /// <summary>
     /// Whether to raise an alert: states differ and no majority agrees, or this member's state has differed within the
-    /// last hour. Without that hour nobody would notice a repair, which takes only seconds.
+    /// last hour. A repair takes only seconds, so the alert stays on for an hour in order to be noticed.
     /// </summary>
     public bool NeedsAttention => _isDiverged || Latest?.Outcome == ComparisonOutcome.NoMajority
         || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
@@ -93,8 +100,8 @@ public sealed class StateDigests
             if (_source is not { IsSupportedByAll: true })
                 return;
 
-            long patience = StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
-            _calls.Add(call = new Call(Now + patience));
+            long startTimeout = StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
+            _calls.Add(call = new Call(Now + startTimeout));
             AskLeader(server);
         });
         return call?.Result.Task ?? Task.FromResult(StateComparison.None);
@@ -115,7 +122,10 @@ public sealed class StateDigests
     /// </summary>
     internal void Stop() => CompleteCalls(static _ => true, StateComparison.None);
 
-    /// <summary>Called before a forced recovery, which ends a repair without replacing the state.</summary>
+    /// <summary>
+    /// Called before an operator forces this node to recover from a lost majority. That ends a repair without replacing
+    /// the wrong state.
+    /// </summary>
     internal void WarnIfDiverged()
     {
         if (_isDiverged)
@@ -160,8 +170,10 @@ public sealed class StateDigests
         }
     }
 
+    /// <summary>Handles the leader's request for the digest at a log index. A null reply declines it.</summary>
     internal void OnRequest(RaftServer server, int leader, long index)
     {
+        // A comparison has begun, so the pending CompareAsync calls now wait for its verdict.
         foreach (Call call in _calls)
             (call.Index, call.Deadline) = (index, Now + MaxRoundMilliseconds);
 
@@ -214,6 +226,8 @@ public sealed class StateDigests
             return;
 
         own.HasBegun = true;
+
+        // If this member has already applied later entries, the requested state is gone, so it declines.
         if (loop.AppliedIndex == own.Index && !loop.IsInstallingSnapshot)
             _source!.Compute(Complete);
         else
@@ -339,6 +353,7 @@ public sealed class StateDigests
             return;
 
         EndRepairIfDone(server); // a forced recovery ends it too, and the process may exit before the next tick
+        // The pending CompareAsync calls start over: the new leader must begin a comparison for them.
         long deadline = Now + (StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds);
         foreach (Call call in _calls)
             (call.Index, call.Deadline) = (0, Math.Min(call.Deadline, deadline));

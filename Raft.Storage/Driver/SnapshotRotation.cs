@@ -3,7 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Lets members take their snapshots one after the other, because a state machine may answer nothing while it is saved.
+/// Lets members take their snapshots one after the other, because a member may be unable to answer requests while it
+/// saves its state machine.
 /// </summary>
 /// <remarks>
 /// A follower requests permission with a flag in its replies, and the leader names the permitted member in its
@@ -12,9 +13,11 @@ namespace Raft.Storage.LowLevel;
 /// </remarks>
 internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeProvider time)
 {
-    // A leader of an earlier release sends 0 instead of a node id, and then no member waits for another.
+    // The value of PermittedNode while no member has permission. The value 0 is different: it comes from a leader of an
+    // earlier release, which has no rotation, and permits every member.
     private const long Nobody = -1;
 
+    // On the leader: the followers that request permission, in order of arrival. The first is served first.
     private readonly List<(int Node, long RepliedAt)> _requests = [];
     private volatile bool _isRequesting;
     private long _permittedNode = Nobody;
@@ -30,8 +33,8 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         set => Volatile.Write(ref _permittedNode, value);
     }
 
-    // There is a pause of one heartbeat interval after each snapshot. It lets the leader see the release before the
-    // same member asks again, and lets that member catch up before the next one stops answering.
+    // There is a pause of one heartbeat interval after each snapshot. The pause lets the leader see the release before
+    // the same member asks again. It also lets that member catch up before the next member starts its snapshot.
     private bool IsPausing => time.Milliseconds() < _endedAt + heartbeat.TotalMilliseconds;
 
     /// <summary>Requests permission; true once this member has it.</summary>
@@ -41,8 +44,8 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
             return false;
 
         _isRequesting = true;
-        long turn = PermittedNode;
-        return turn == 0 || turn == self();
+        long permitted = PermittedNode;
+        return permitted == 0 || permitted == self();
     }
 
     /// <summary>Gives the permission back.</summary>
@@ -62,6 +65,8 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         if (!isRequesting && place >= 0)
         {
             _requests.RemoveAt(place);
+
+            // If the first follower in the queue stops requesting, its snapshot has ended, and the pause begins.
             _endedAt = place == 0 ? time.Milliseconds() : _endedAt;
         }
         else if (isRequesting && place < 0)
@@ -80,6 +85,9 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         // A member that stops replying loses its place, so that it cannot block the others.
         long limit = time.Milliseconds() - (long)server.Options.ElectionTimeout.TotalMilliseconds;
         _requests.RemoveAll(one => one.RepliedAt < limit);
+
+        // The leader keeps a permission that it is still using. Otherwise followers come first. The leader also waits
+        // while it sends a snapshot to a member, because a new snapshot would restart that transfer.
         PermittedNode = PermittedNode == self() && _isRequesting ? PermittedNode
             : IsPausing ? Nobody
             : _requests.Count > 0 ? _requests[0].Node

@@ -11,7 +11,7 @@ public static class RaftNodeExtensions
     /// <param name="node">The node that proposes.</param>
     /// <param name="payloads">The entries. They are copied.</param>
     /// <param name="cancellationToken">Cancels the wait. The entries may still be applied.</param>
-    /// <returns>One task for each entry, in order, with the outcomes of
+    /// <returns>One task for each entry, in order, which completes or fails like
     /// <see cref="IRaftNode{TResult}.ProposeAsync(ReadOnlyMemory{byte}, CancellationToken)"/>.</returns>
     public static Task<TResult>[] ProposeEach<TResult>(
         this IRaftNode<TResult> node, IEnumerable<ReadOnlyMemory<byte>> payloads,

@@ -7,11 +7,16 @@ namespace Raft.Storage.LowLevel;
 /// confirmations. Called under the consensus lock.
 /// </summary>
 /// <remarks>
-/// Raft must still see one ordered link: a later append that overtook the large one would be rejected, and the leader
-/// would send everything again. So until the large append is answered, every later append follows it on the lane, and
-/// the main connection carries a substitute heartbeat that refers to the entry before the large append. Heartbeats are
-/// also sent over the lane, because if the acknowledgement of the large append is lost, the reply to such a heartbeat
-/// acknowledges it again. If the lane breaks, the reply to the next heartbeat shows Raft what is missing.
+/// <para>
+/// Appends must still arrive in order. If a later append overtook the large one, the follower would reject it, and the
+/// leader would send everything again. So until the large append is answered, every later append follows it on the
+/// lane. In place of each, the main connection carries a heartbeat whose previous entry is the one before the large
+/// append, which the follower can accept without the large append.
+/// </para>
+/// <para>
+/// Heartbeats are also sent over the lane. If the acknowledgement of the large append is lost, the reply to such a
+/// heartbeat acknowledges it again. If the lane breaks, the reply to the next heartbeat shows Raft what is missing.
+/// </para>
 /// </remarks>
 /// <param name="open">Opens the lane; returns null if the peer does not accept one.</param>
 /// <param name="minLargeBytes">The frame size from which an append is large.</param>
@@ -30,19 +35,25 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// Sends an append over the lane if it is large or follows a large one. Returns what the main connection sends.
     /// </summary>
     /// <param name="message">The append that Raft wants to send.</param>
-    /// <param name="snapshotPermit">The node that may save a snapshot; sent with every append.</param>
+    /// <param name="snapshotPermit">
+    /// The id of the node whose turn it is to save a snapshot. Every append carries it.
+    /// </param>
     public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
         if (IsInFlight && message.Term == _first.Term && message.Previous.Index >= _first.Previous.Index)
         {
-            bool isLater = message.Previous.Index >= _last.Index && !message.Entries.IsEmpty;
-            Send(_lane!, isLater ? message : HeartbeatFor(message, _last), snapshotPermit);
+            // Only entries after the large append are sent. Anything else becomes a heartbeat, so that the large append
+            // is not sent twice.
+            bool hasLaterEntries = message.Previous.Index >= _last.Index && !message.Entries.IsEmpty;
+            Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _last), snapshotPermit);
             return HeartbeatFor(message, _first.Previous);
         }
 
         if (PeerCodec.LengthOf(message) < minLargeBytes)
             return message;
 
+        // Open a new lane if there is no usable one. Also do so if a large append is still in flight here: Raft has
+        // then changed its term or gone back to earlier entries.
         if (IsInFlight || _lane is not { HasEnded: false })
         {
             _lane?.Dispose(); // its queued frames are obsolete

@@ -19,7 +19,8 @@ public static class TcpDialer
     /// <param name="tls">The TLS settings, or null for plain TCP.</param>
     /// <param name="cancellation">Cancels the attempt.</param>
     /// <param name="avoidsSocketLoop">
-    /// Whether to use the runtime's sockets even on Linux. A command-line tool has no need for the epoll thread.
+    /// Whether to use .NET's own asynchronous socket I/O. By default, on Linux, this library serves its sockets with
+    /// its own epoll thread, which a command-line tool does not need.
     /// </param>
     /// <exception cref="SocketException">The host is unknown or unreachable, or refuses the connection.</exception>
     /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
@@ -75,10 +76,14 @@ public static class TcpDialer
 
                 Task[] events = next < addresses.Length
                     ? [.. attempts, Task.Delay(AttemptDelay, race.Token)] : [.. attempts];
+
+                // If the delay ends first, start the next attempt.
                 if (await Task.WhenAny(events).ConfigureAwait(false) is not Task<Socket> ended)
                     continue;
 
                 attempts.Remove(ended);
+
+                // Return the first success. If this was the last attempt and it failed, the await throws its error.
                 if (ended.IsCompletedSuccessfully || (attempts.Count == 0 && next == addresses.Length))
                     return await ended.ConfigureAwait(false);
             }

@@ -10,7 +10,7 @@ namespace Raft.Storage;
 /// <summary>Settings of a <see cref="RaftNode{TResult}"/>.</summary>
 public sealed record RaftNodeOptions
 {
-    private const long LargestEntry = 1L << 30; // the limit of a frame
+    private const long LargestEntry = 1L << 30; // the size limit of a message between nodes
     private const long DefaultMaxEntryBytes = 16 * 1024 * 1024;
     private const long DefaultMaxUncommittedBytes = 64 * 1024 * 1024;
     private const int MaxClusterNameLength = 255;
@@ -40,9 +40,9 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The name of the cluster, the same on all its nodes. A node joins only nodes with the same name, so that a wrong
-    /// address in <see cref="Members"/> cannot merge two clusters. It is compared only when a node joins, and a cluster
-    /// of release 0.2.0 admits no node with a cluster name. At most 255 characters. Default: empty, which matches only
-    /// empty.
+    /// address in <see cref="Members"/> cannot merge two clusters. The name is compared only when a node joins. A
+    /// cluster that runs release 0.2.0 rejects any node that has a name. At most 255 characters. Default: empty, which
+    /// is not a wildcard.
     /// </summary>
     public string ClusterName { get; init; } = "";
 
@@ -74,14 +74,15 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The least time between comparisons of the nodes' states (<see cref="IStateMachine{TResult}.CaptureDigest"/>).
-    /// It is longer if a digest is expensive. Zero disables periodic comparisons. Default: 10 seconds.
+    /// The actual interval is longer if the digest is expensive to compute. Zero disables periodic comparisons.
+    /// Default: 10 seconds.
     /// </summary>
     public TimeSpan DigestInterval { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The endpoint to listen on. Default: the port of <see cref="Address"/>, on the network address that its host
-    /// resolves to; on all addresses if the host is this machine's name and resolves to a loopback address, as on
-    /// Debian.
+    /// The endpoint to listen on. Default: the port of <see cref="Address"/>, on the IP address that its host resolves
+    /// to. On Debian, the machine's own name resolves to a loopback address; with such a host, the node listens on all
+    /// addresses.
     /// </summary>
     public IPEndPoint? Listen { get; init; }
 
@@ -91,9 +92,9 @@ public sealed record RaftNodeOptions
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The log growth in bytes that triggers a snapshot; at least 1. Nodes take snapshots in turn, so the log may grow
-    /// further for a while; low disk space triggers one earlier. Default: 64 MiB or a quarter of the latest snapshot,
-    /// whichever is more, so that a large state is not rewritten for a few changes.
+    /// The log growth in bytes that triggers a snapshot; at least 1. Nodes take snapshots one at a time, so the log may
+    /// grow further while a node waits. Low disk space triggers a snapshot earlier. Default: 64 MiB or a quarter of the
+    /// latest snapshot, whichever is more, so that a large state is not rewritten for a few changes.
     /// </summary>
     public long SnapshotInterval
     {
@@ -102,13 +103,13 @@ public sealed record RaftNodeOptions
     }
 
     /// <summary>
-    /// The least pause between two passes in which the node re-reads its files, and replaces damaged ones from memory.
-    /// A pass reads 1 MiB per second, for at most a fifth of the time. Zero turns that off. Default: 15 s.
+    /// The minimum pause between scrubs. In a scrub, the node re-reads its files at 1 MiB per second, and rewrites
+    /// damaged files from memory. Scrubs take up at most a fifth of the time. Zero disables scrubbing. Default: 15 s.
     /// </summary>
     public TimeSpan ScrubInterval { get; init; } = DiskScrubber.DefaultInterval;
 
     /// <summary>
-    /// Indexes of entries that are not applied, because the state machine fails at them
+    /// The indexes of log entries to skip, for recovering from an entry on which the state machine fails
     /// (<see cref="RaftEntryFailedException.Index"/>). Stop all nodes, restart them with the same list, and keep the
     /// list for all later starts. Default: none.
     /// </summary>
@@ -171,7 +172,7 @@ public sealed record RaftNodeOptions
     /// <summary>Randomizes election timeouts.</summary>
     internal Random Random { get; init; } = new();
 
-    /// <summary>False for a simulator, which runs everything itself.</summary>
+    /// <summary>Whether the node starts its own threads. False in a simulator, which drives the node itself.</summary>
     internal bool HasThreads { get; init; } = true;
 
     /// <summary>Lets a simulator adjust the settings of the log.</summary>
@@ -233,6 +234,7 @@ public sealed record RaftNodeOptions
                 + "listening, authentication and encryption.", nameof(Transport));
         }
 
+        // Certificate and Authorities must be given together, and a chain needs a certificate.
         if (Certificate is null != Authorities is null || Certificate is { HasPrivateKey: false }
             || Authorities is { Count: 0 } || (Certificate is null && CertificateChain is not null))
         {

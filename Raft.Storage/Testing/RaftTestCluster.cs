@@ -12,7 +12,7 @@ public static class RaftTestCluster
     /// <param name="stateMachine">Creates a new state machine whenever a node starts. It gets the node's
     /// number.</param>
     /// <param name="settings">Changes the settings of each node, such as <see cref="RaftNodeOptions.TimeProvider"/>.
-    /// Default: an election takes a third of a second.</param>
+    /// By default, the timeouts are short: an election takes about a third of a second.</param>
     /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
     /// <exception cref="TimeoutException">The nodes have not formed a cluster within a minute.</exception>
     public static async Task<RaftTestCluster<TResult>> StartAsync<TResult>(
@@ -153,8 +153,9 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops all nodes. If the state machine has a digest and <see cref="RaftNodeOptions.DigestInterval"/> is not zero,
-    /// it then replays the log and restores a snapshot in two new instances, and compares the states.
+    /// Stops all nodes. Then checks that the state machine is deterministic: replays the log in one new instance,
+    /// restores a snapshot in another, and compares the states. The check is skipped if the state machine has no
+    /// digest, or <see cref="RaftNodeOptions.DigestInterval"/> is zero.
     /// </summary>
     /// <exception cref="InvalidOperationException">Apply is not deterministic, or Restore loses state.</exception>
     public async ValueTask DisposeAsync()
@@ -183,6 +184,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
 
             for (int node = 0; node < Count; node++)
             {
+                // BootClock is the default, real clock, which advances by itself.
                 if (_options[node].TimeProvider is not BootClock)
                     this[node].Member.Step(server => server.Periodic(step));
             }
@@ -201,6 +203,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
                 address =>
                     status.Configuration.Members.Any(member => member.Address == address && member.HasIntendedRole())));
 
+    /// <summary>Whether a node is the leader, and a majority of the voters follows it and can reach it.</summary>
     private bool HasMajority(int node)
     {
         if (_nodes[node] is not { Member.IsBootstrapping: false, Status: { Role: RaftRole.Leader } status } leader)

@@ -97,14 +97,15 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     /// <summary>
     /// Streams the changes of all keys with a prefix, in the order of their versions and without gaps. To resume, on
-    /// any node, pass the last version received. The latest 100,000 changes are kept for that, up to 32 MiB.
+    /// any node, pass the last version received. For resuming, the dictionary keeps its latest 100,000 changes, up to
+    /// 32 MiB.
     /// </summary>
     /// <param name="prefix">Empty for all keys.</param>
     /// <param name="afterVersion">The stream begins after this version. Null: it begins with the existing
     /// items.</param>
     /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
-    /// <exception cref="RaftWatchEndedException">The next change is no longer kept, so watch again without a version;
-    /// or the node has stopped.</exception>
+    /// <exception cref="RaftWatchEndedException">The node has stopped, or the next change is no longer kept. In the
+    /// second case, watch again without a version.</exception>
     public async IAsyncEnumerable<RaftDictionaryItem<TValue>> WatchAsync(
         string prefix = "", long? afterVersion = null,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
@@ -174,6 +175,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     {
         while (true)
         {
+            // Take the signal before reading the state, so that a change in between is not missed.
             Task changed = _changed.Next;
             if (_state is var state && state.Version > version)
                 return state;

@@ -5,9 +5,9 @@ namespace Raft.Storage;
 /// <summary>The timers of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>. Thread-safe.</summary>
 /// <remarks>
 /// Timers are replicated state, changed only by entries. When a timer is due by the leader's clock, the leader proposes
-/// a tick: an entry that fires the earliest timer that is due at the entry's time, and removes it. A tick does not say
-/// which timer to fire, so a duplicate or late tick from a deposed leader can neither fire a timer twice nor fire one
-/// early or after it was cancelled. A lost tick leaves the timer in place for the next leader.
+/// a tick: an entry that fires the earliest timer that is due at the entry's time, and removes it. A tick does not name
+/// its timer. A duplicate or late tick from a deposed leader is therefore harmless: it can only fire a timer that is
+/// still set and due. A lost tick leaves the timer in place for the next leader.
 /// </remarks>
 internal sealed class ReplicatedTimers
 {
@@ -26,8 +26,8 @@ internal sealed class ReplicatedTimers
     private readonly ChangeSignal _earliestChanged = new();
     private long _sequence;
 
-    // Entry times never decrease, so after a leader with a fast clock they may be ahead of this node's clock. Timers
-    // are then due by the entry time.
+    // The time of the latest entry that set a timer. Entry times never decrease, so if an earlier leader had a fast
+    // clock, this time may be ahead of this node's clock. It then counts as the current time.
     private long _latestEntryTime;
 
     /// <summary>The number of timers that have not fired.</summary>
@@ -96,6 +96,8 @@ internal sealed class ReplicatedTimers
         {
             _byName.Clear();
             _byDueTime.Clear();
+
+            // With an entry time of 0, the delay is the saved due time.
             for (int left = reader.ReadInt32(); left > 0; left--)
                 Set(reader.ReadString(), entryTime: 0, reader.ReadInt64(), reader.ReadBytes(reader.ReadInt32()));
         }
@@ -129,6 +131,7 @@ internal sealed class ReplicatedTimers
         }
     }
 
+    /// <summary>Returns the number of timers that are due, and how long to sleep if there are none.</summary>
     private (int Due, TimeSpan Sleep) FindDue(long clock)
     {
         lock (_lock)

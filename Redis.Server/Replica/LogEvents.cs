@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server;
 
-/// <summary>Handles the completed and failed syncs of the log, on the log's thread.</summary>
+/// <summary>Handles the completed and failed fsyncs of the Raft log, on the thread that writes the log.</summary>
 internal sealed class LogEvents(
     Consensus consensus, ServerApplyLoop applyLoop, CommandMeter meter, Action<Exception> fail, ServerOptions options,
     ILogger logger)
@@ -31,8 +31,8 @@ internal sealed class LogEvents(
         applyLoop.Post(() => meter.Latency.Add("aof-fsync-always", milliseconds));
 
     /// <summary>
-    /// Ends the process after a write to the log has failed. The node first stays up until a leader is known, for at
-    /// most an election timeout, because after stepping down it can still help to elect its successor.
+    /// Ends the process after a write to the log has failed. A leader steps down at that point, but can still help to
+    /// elect its successor. So the process stays up until a leader is known, for at most an election timeout.
     /// </summary>
     public void OnFailed(Exception exception)
     {

@@ -4,7 +4,7 @@ namespace Redis.Server;
 
 /// <summary>
 /// Computes the hash of the replicated state that members compare to detect divergence. The work runs in short slices
-/// on the apply loop.
+/// on the thread that applies entries, so that requests are served in between.
 /// </summary>
 internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext context, RaftSection options)
     : IDigestSource
@@ -15,6 +15,7 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
     // Digests are comparable only within one release, because another release may represent the same data differently.
     private static readonly long Version = (long)SipHash.Hash(Encoding.UTF8.GetBytes(ServerVersion.Text));
 
+    // A point-in-time view of the state that is being hashed; null while no digest is in progress.
     private DigestView? _view;
     private TimeSpan _cost;
 
@@ -38,10 +39,12 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
 
         try
         {
+            // This thread only schedules the remaining slices on the apply loop.
             BackgroundThread.Start("digest slices", () => RunSlices(done));
         }
         catch (IOException)
         {
+            // The thread could not be started.
             End();
             done(null);
         }
@@ -55,10 +58,11 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
         }
         catch (OperationCanceledException)
         {
-            // The node stops.
+            // The node is shutting down.
         }
     }
 
+    /// <summary>Hashes the next slice. After the last slice, reports the digest and returns true.</summary>
     private bool Slice(Action<ComputedDigest?> done)
     {
         long began = Platform.Timestamp;

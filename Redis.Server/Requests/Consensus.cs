@@ -6,7 +6,9 @@ namespace Redis.Server;
 /// <summary>
 /// The adapter between the server and its <see cref="RaftReplica{TWaiter}"/>. Requests go in through
 /// <see cref="RequestSubmitter"/>. Committed entries, confirmed reads and failures come out through the callbacks,
-/// which run under the consensus lock and only queue work for the <see cref="ServerApplyLoop"/>.
+/// which run under the consensus lock (the lock that guards the Raft server) and only queue work for the
+/// <see cref="ServerApplyLoop"/>. A <see cref="Proposer"/> identifies who waits for the outcome: either a client's
+/// request, given by the connection's request queue (its "stream") and a sequence number, or an internal callback.
 /// </summary>
 internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposable
 {
@@ -20,8 +22,14 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     private readonly ElectionPause _pause;
     private readonly RequestSubmitter _submitter;
     private readonly WriteAdmission _writeAdmission;
+
+    // 1 while an entry proposed by TickIfDue is in flight.
     private int _ticking;
+
+    // Whether the catch-up at startup failed, so that it must be repeated once a leader is known.
     private volatile bool _hasNeverCaughtUp;
+
+    // Whether this node has caught up, but still holds requests back (see EndStartPauseIfDue).
     private bool _awaitsGroupVersion;
 
     public Consensus(
@@ -64,7 +72,10 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     public int PendingEntryCount => Replica.PendingCount;
 
-    /// <summary>The session id in this node's proposal ids (<see cref="ProposalIdPayload"/>).</summary>
+    /// <summary>
+    /// Identifies this run of the node's process. It is part of each proposal id, by which a retried proposal is
+    /// recognized (<see cref="ProposalIdPayload"/>).
+    /// </summary>
     public long Session => Replica.Session;
 
     /// <inheritdoc cref="RaftReplica{TWaiter}.LeaderTime"/>
@@ -97,8 +108,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     /// <summary>Called after the handshake of a peer's connection.</summary>
     public void Connected(int from, string address)
     {
-        // This is recorded even before Raft has started. The leader may connect before this node's JOIN has finished,
-        // and sends its address only in that handshake.
+        // Record the address even if Raft has not started yet. The leader may connect before this node's JOIN has
+        // finished, and sends its address only in that handshake.
         _tracing.Write(RaftTrace.Connection, $"node {from} at {address} has connected");
         Replica.Synchronize(() => _mesh.AddInbound(from, address));
     }
@@ -158,8 +169,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     public ClusterConfiguration ConfigurationAt(long index) => Replica.ConfigurationAt(index);
 
     /// <summary>
-    /// On the leader, proposes an empty entry to advance cluster time when a key has expired or a blocked command has
-    /// timed out. At most one such entry is in flight.
+    /// On the leader, proposes an empty entry to advance cluster time (the leader's timestamp in the last applied
+    /// entry) when a key has expired or a blocked command has timed out. At most one such entry is in flight.
     /// </summary>
     public void TickIfDue()
     {
@@ -196,8 +207,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         waiter.SurvivesLeaderChange || (waiter.Stream is not null && _host.ForwardsRequests);
 
     /// <summary>
-    /// Withdraws a blocking command whose client has disconnected. The command would otherwise pop an element that was
-    /// pushed after the disconnection, and the element would be lost.
+    /// Whether a waiting proposal is to be dropped: true for a blocking command whose client has disconnected. The
+    /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
     /// </summary>
     bool IReplicaHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
         waiter is { Stream.IsGone: true, Request.MayBlock: true };
@@ -256,8 +267,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     /// </summary>
     void IReplicaHost.OnBecameLeader(RaftServer server)
     {
-        // Skip this if no command can be blocked. The last entry is the no-op of this leader's term, but any other
-        // unapplied entry may hold a blocking command.
+        // There is nothing to cancel if no command is blocked and no unapplied entry could still block. The last entry
+        // does not count, because it is the no-op of this leader's term.
         if (_applyLoop.WaiterCount == 0 && _applyLoop.AppliedIndex >= server.Cursors.Last - 1)
             return;
 
@@ -276,9 +287,9 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     void IReplicaHost.Fail(Exception exception) => _host.Fail(exception);
 
     /// <summary>
-    /// Holds requests back until this node has applied what is committed. Until then the node's group version and users
-    /// are out of date. If no leader is found in time, requests are released, and the catch-up starts again once a
-    /// leader is known.
+    /// Holds requests back until this node has applied what is committed. Until then the node's ACL users and its group
+    /// version (the feature level that all members of the Raft group support) are out of date. If no leader is found in
+    /// time, requests are released, and the catch-up starts again once a leader is known.
     /// </summary>
     private void CatchUpAfterStart() => ReadBarrierAcrossElections(isCaughtUp =>
     {
@@ -308,6 +319,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     private void CancelBlockedCommandsOf(RaftServer server, int node)
     {
+        // Session 0 stands for all of the node's clients, from whichever run of its process.
         if (server.Role == RaftRole.Leader && _host.SupportsProposalIds
             && server.Propose(SessionEndedPayload.Build(node, currentSession: 0), out _) == ProposeResult.Accepted)
         {

@@ -5,8 +5,10 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// Turns a connection's batch of staged requests into proposals and one request for a read index, in a single step of
-/// Raft. A leader appends the writes, and a follower forwards them. Called on network threads.
+/// Submits a connection's batch of parsed ("staged") requests to Raft, taking the consensus lock (the lock that guards
+/// the Raft server) only once. Each write becomes a proposal, which a leader appends and a follower forwards. All reads
+/// share one read index. A <see cref="RequestStream"/> is the connection's queue of requests; to "publish" a request is
+/// to hand it to the apply thread. Called on network threads.
 /// </summary>
 internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerApplyLoop applyLoop, ElectionPause pause,
     ProxyCounters counters, Admission admission, SlotRedirection redirection, LegacyWatchCheck watchCheck,
@@ -63,14 +65,15 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     {
         if (write.Watches is { Count: > 0 } watches && host.AppliedGroupVersion >= GroupVersion.ReplicatedWatches)
         {
-            // The applied index is read before Propose checks the watch set, so that no change up to that index can be
-            // missed.
+            // The header states that the watched keys were unchanged up to this applied index. Read the index first,
+            // and let Propose check the keys afterwards, so that the check covers every change up to that index.
             write.Header = [.. WatchedPayload.Header(watches, applyLoop.AppliedIndex), .. write.Header ?? []];
             write.CarriesWatches = true;
         }
 
         if (write.Payload.Length >= LargePayload)
         {
+            // Leave space in front for a proposal id, so that Pack can add one without copying again.
             byte[] copy = GC.AllocateUninitializedArray<byte>(ProposalIdSize + write.Length);
             write.CopyTo(copy.AsSpan(ProposalIdSize));
             write.ReplacePayload(copy.AsMemory(ProposalIdSize));
@@ -88,7 +91,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(stream, server!);
 
         // A leader without peers confirms the read at once, possibly before stream.Publish below has handed the
-        // requests to the apply thread. The apply thread must then be told again to advance the stream.
+        // requests to the apply thread. The apply thread must then be told again to process this connection's requests.
         bool needsAdvance =
             needsReadIndex && replica.RequestRead(new Proposer(stream, stream.LastStaged, IsRead: true));
         for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
@@ -131,7 +134,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         if (refusal is null)
             return new Plan(stream.LoginRefusal, stream.LoginRefusal, forwards);
 
-        // After READONLY a follower answers reads although it refuses writes.
+        // The writes are refused. The reads are refused likewise, unless the client has sent READONLY and this follower
+        // is up. Such reads still need a leader, except where stale reads are allowed.
         byte[]? readRefusal = !stream.AllowsFollowerReads || admission.State != NodeState.Up || server is null ? refusal
             : server.Leader == 0 && !MayReadStale(stream, server) ? Admission.NoLeader
             : stream.LoginRefusal;
@@ -147,7 +151,10 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
             && (host.ForwardsRequests || (host.SupportsProposalIds && OnlyPublishes(stream)));
     }
 
-    /// <summary>Whether the requests would be forwarded, or wait for a leader, if this node had caught up.</summary>
+    /// <summary>
+    /// Whether the only obstacle is that this node is still catching up after its start. Otherwise it would forward the
+    /// requests, or let them wait for a leader.
+    /// </summary>
     private bool IsCatchingUp(RequestStream stream, RaftServer? server) => pause.IsCatchingUp
         && (pause.IsActive || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));
 
@@ -189,6 +196,9 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     {
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
+
+        // A null reply aborts an EXEC whose watched keys have changed. If the entry does not carry the watched keys
+        // (while some members run an older release), the leader must check them before it appends.
         byte[]? refusal = write.Watches is { AbortsExec: true } ? stream.NullReply
             : backpressure.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
             : forwards ? null // ForwardingRules makes the following checks when the leader appends it
@@ -210,7 +220,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
                 return;
             }
 
-            // A leader that transfers leadership or is overloaded queues the write like a follower.
+            // A leader that transfers leadership or is overloaded queues the write for later, as a follower does.
             replica.Forward(Pack(write, hasProposalId: true), new Proposer(stream, write.Number));
         }
 
@@ -219,13 +229,16 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
 
     private ProposeResult Append(RequestStream stream, ClientRequest write)
     {
-        // A blocking command carries a proposal id, so that every node knows to which node the blocked client is
-        // connected.
+        // A proposal id names the proposing node. A blocking command carries one, so that every node knows where the
+        // blocked client is connected.
         ReadOnlyMemory<byte> payload = Pack(write, hasProposalId: write.MayBlock && host.SupportsProposalIds);
         ProposeResult result = replica.Append(payload, new Proposer(stream, write.Number), out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
             backpressure.OnProposed(payload.Length);
+
+            // Remember the entry, so that the command can be unblocked. A request that another node relayed has no
+            // parsed Command, so it may block too.
             if (write.MayBlock || (write.Command is null && stream.Client.IsProxied))
                 stream.SetEntry(write.Number, entry.Position);
         }

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Redis.Server.Tools;
 
-/// <summary>The fields of a node's INFO reply.</summary>
+/// <summary>The parsed reply of a node to INFO raft, for the command-line tools.</summary>
 internal sealed class RaftInfo
 {
     private readonly Dictionary<string, string> _fields = new(StringComparer.Ordinal);
@@ -56,7 +56,10 @@ internal sealed class RaftInfo
     public static RaftInfo? Query(string host, int port, TimeSpan timeout, NodeAccess? access = null) =>
         Query(host, port, timeout, access ?? NodeAccess.Plain, out _);
 
-    /// <summary>Queries INFO raft, and also returns the node's error reply, or an empty string.</summary>
+    /// <summary>
+    /// Queries INFO raft. If the node replies with an error, returns null and puts the error in
+    /// <paramref name="refusal"/>, which is otherwise empty.
+    /// </summary>
     public static RaftInfo? Query(string host, int port, TimeSpan timeout, NodeAccess access, out string refusal)
     {
         refusal = "";

@@ -23,7 +23,8 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
         MembershipPhase before = context.Host.Phase;
         context.Host.Phase = MembershipPhase.Joining;
 
-        // After a cancellation, a request in flight gets a moment to finish: the leader may have added this node.
+        // The leader may already have added this node when the caller cancels. So a cancellation stops the retries, but
+        // a request in flight gets ResponseTimeout to finish.
         using CancellationTokenSource limit = MembershipContext.NewTimeout(options.JoinTimeout, stopping);
         using CancellationTokenRegistration grace =
             cancellationToken.Register(() => Platform.CancelAfter(limit, options.ResponseTimeout));
@@ -85,8 +86,8 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
     }
 
     /// <summary>
-    /// Waits for the leader's first message. Until that message arrives this node knows no member, so if its address
-    /// changed, it could not notify anyone.
+    /// Waits for the leader's first message. Until then this node knows no other member. If it restarted at a new
+    /// address during that time, it could not report that address to anyone.
     /// </summary>
     private async Task WaitForLeaderAsync(CancellationToken limit)
     {

@@ -5,9 +5,9 @@ using System.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The replicated users: those changed by ACL SETUSER and DELUSER through the log. They are identical on all nodes and
-/// saved in snapshots. Deleting a user that nodes also configure locally leaves a tombstone, which hides the local
-/// user.
+/// The ACL users that were changed by ACL SETUSER and DELUSER through the log. They are identical on all nodes and
+/// saved in snapshots. A "local" user, in contrast, comes from a node's own configuration, and is hidden by a
+/// replicated user of the same name. Deleting such a user leaves a tombstone, which keeps the local user hidden.
 /// </summary>
 /// <param name="table">The command table that permissions refer to.</param>
 /// <param name="changed">Called on the apply thread with the name of each changed user.</param>
@@ -23,7 +23,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     private long _revision;
 
-    // The cluster time at which the default user began to require authentication; 0 while it requires none.
+    // The timestamp of the entry with which the default user began to require authentication; 0 while it requires none.
     private long _lockedAt;
 
     public bool IsUserData => true;
@@ -32,8 +32,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public Func<long> EntryTime { get; set; } = static () => 0;
 
     /// <summary>
-    /// The number of changes since the group reached <see cref="GroupVersion.OrderedRights"/>. It is incremented after
-    /// the new rights are published, so rights read after the revision are at least that recent. Thread-safe.
+    /// The number of changes to users, counted from when all members began to support
+    /// <see cref="GroupVersion.OrderedRights"/>. A change publishes the new rights first and increments this number
+    /// afterwards. So a thread that reads the revision and then the rights never gets older rights than that revision.
+    /// Thread-safe.
     /// </summary>
     public long Revision
     {
@@ -55,8 +57,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public long LockedAt => Volatile.Read(ref _lockedAt);
 
     /// <summary>
-    /// Resets the counters when the group reaches <see cref="GroupVersion.OrderedRights"/>, so that all members agree
-    /// on them.
+    /// Resets <see cref="Revision"/> and <see cref="LockedAt"/> at the entry that enables
+    /// <see cref="GroupVersion.OrderedRights"/>, so that all members start from the same values.
     /// </summary>
     public void ResetRevision()
     {
@@ -116,6 +118,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public bool Delete(string name, bool isLocal)
     {
         bool known = _users.TryGetValue(name, out ReplicatedUser? user);
+
+        // The user does not exist if it has a tombstone, or is neither replicated nor local.
         if (known ? user!.Rights is null : !isLocal)
             return false;
 
@@ -142,8 +146,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     }
 
     /// <summary>
-    /// Writes only the users. The revision and the lock time are left out of the digest, because snapshots of release
-    /// 0.2.0 lack them, so upgraded members may have different values.
+    /// Writes only the users. The revision and the lock time are left out of the digest by which members compare their
+    /// states, because snapshots of release 0.2.0 lack them, so upgraded members may have different values.
     /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {
@@ -174,6 +178,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         CountChange();
     }
 
+    /// <summary>Increments the revision, and updates <see cref="LockedAt"/> from the default user's rights.</summary>
     private void CountChange()
     {
         bool isLocked = TryFind(AclUser.DefaultName, out AclRights? rights)

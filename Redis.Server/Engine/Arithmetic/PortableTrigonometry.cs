@@ -3,8 +3,10 @@ using System.Numerics;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Trigonometric functions whose results are bit-identical on every processor and operating system; see
-/// <see cref="PortableExponentials"/>. They are computed to about 65 bits and rounded once.
+/// Trigonometric functions whose results are bit-identical on every processor and operating system, so that replicas
+/// compute the same values. They work with about 65 bits, using <see cref="DoubleDouble"/> (a number stored as the sum
+/// of two doubles), and round once at the end. Each function reduces its argument to a small range, looks up the
+/// nearest table entry, and corrects that value with a short Taylor series.
 /// </summary>
 internal static class PortableTrigonometry
 {
@@ -17,14 +19,17 @@ internal static class PortableTrigonometry
     // Up to this, 159 bits of pi/2 are enough to reduce an argument.
     private const double FastReductionLimit = 1 << 20;
 
-    // Enough bits of pi/2 for the largest double, and for the digits that cancel.
+    // The precision of pi/2 for larger arguments. It covers the largest double (1024 bits), plus the leading bits that
+    // are lost when a nearly equal multiple of pi/2 is subtracted.
     private const int PiBits = 1280;
+
+    // The 53 bits of pi/2 that follow the 106 bits in HalfPi.
     private const double HalfPiTail = -1.4973849048591698e-33;
 
     private static readonly DoubleDouble HalfPi = new(1.5707963267948966, 6.123233995736766e-17);
     private static readonly DoubleDouble Pi = HalfPi * 2;
 
-    // Machin's formula, times 2^PiBits.
+    // pi/2 * 2^PiBits, by Machin's formula: pi/4 = 4 atan(1/5) - atan(1/239).
     private static readonly Lazy<BigInteger> LongHalfPi = new(() => (8 * LongArcCot(5)) - (2 * LongArcCot(239)));
 
     private static readonly DoubleDouble[] Sines = Table(x => SineSeries(x, firstPower: 1) * x);
@@ -72,6 +77,9 @@ internal static class PortableTrigonometry
             (rise, run) = (1, 1);
 
         double slope = rise == 0 ? 0 : rise / run;
+
+        // A tiny slope is its own arc tangent, and a huge slope gives pi/2. Otherwise, scale both sides by the same
+        // power of two, to stay far from overflow and underflow.
         DoubleDouble angle = slope < Negligible ? slope : slope > 1 / Negligible ? HalfPi
             : Angle(Math.ScaleB(rise, -Math.ILogB(run)), Math.ScaleB(run, -Math.ILogB(run)));
         return Math.CopySign((double.IsNegative(x) ? Pi - angle : angle).High, y);
@@ -83,23 +91,25 @@ internal static class PortableTrigonometry
         if (Math.Abs(x) > FastReductionLimit)
             return ReduceLarge(x, out quadrant);
 
-        double turns = Math.Round(x * (2 / Math.PI));
-        quadrant = (int)turns;
-        return turns == 0 ? x
-            : DoubleDouble.Product(-turns, HalfPi.High) + x + DoubleDouble.Product(-turns, HalfPi.Low)
-                + (-turns * HalfPiTail);
+        double quarterTurns = Math.Round(x * (2 / Math.PI));
+        quadrant = (int)quarterTurns;
+        return quarterTurns == 0 ? x
+            : DoubleDouble.Product(-quarterTurns, HalfPi.High) + x + DoubleDouble.Product(-quarterTurns, HalfPi.Low)
+                + (-quarterTurns * HalfPiTail);
     }
 
+    /// <summary>Like <see cref="Reduce"/>, but in fixed-point integers that are scaled by 2^PiBits.</summary>
     private static DoubleDouble ReduceLarge(double x, out int quadrant)
     {
         const int Bits = 52;
         BigInteger halfPi = LongHalfPi.Value;
         int exponent = Math.ILogB(x) - Bits;
         BigInteger scaled = (BigInteger)(long)Math.ScaleB(Math.Abs(x), -exponent) << (PiBits + exponent);
-        BigInteger turns = (scaled + (halfPi / 2)) / halfPi;
-        BigInteger rest = (scaled - (turns * halfPi)) * Math.Sign(x);
-        quadrant = (int)(turns & 3) * Math.Sign(x);
+        BigInteger quarterTurns = (scaled + (halfPi / 2)) / halfPi;
+        BigInteger rest = (scaled - (quarterTurns * halfPi)) * Math.Sign(x);
+        quadrant = (int)(quarterTurns & 3) * Math.Sign(x);
 
+        // Convert the top 104 bits of the remainder to two doubles of 52 bits each.
         int shift = (int)rest.GetBitLength() - (2 * Bits);
         rest >>= shift;
         return DoubleDouble.Sum(Math.ScaleB((long)(rest >> Bits), shift + Bits - PiBits),
@@ -115,6 +125,7 @@ internal static class PortableTrigonometry
         (DoubleDouble value, DoubleDouble slope) =
             (quadrant & 1) == 0 ? (sine, Cosines[index]) : (Cosines[index], -sine);
 
+        // d is the distance from the table point. The tails are the Taylor series of sin d - d and of cos d - 1.
         DoubleDouble d = DoubleDouble.Sum(angle.High - (point / Steps), angle.Low);
         double square = d.High * d.High;
         double sineTail = d.High * square * ((-1.0 / 6) + (square * ((1.0 / 120) - (square * (1.0 / 5040)))));
@@ -136,6 +147,8 @@ internal static class PortableTrigonometry
 
         int index = (int)Math.Round(rise.High / run.High * Steps);
         double point = (double)index / Steps;
+
+        // atan(rise / run) = atan(point) + atan(t). The tail is the Taylor series of atan(t) - t.
         DoubleDouble t = index == 0 ? rise / run : (rise - (run * point)) / (run + (rise * point));
         double square = t.High * t.High;
         double tail = t.High * square
@@ -156,7 +169,7 @@ internal static class PortableTrigonometry
         return sum;
     }
 
-    /// <summary>Euler's series, which gains at least one bit with each term.</summary>
+    /// <summary>Computes atan x by Euler's series, which gains at least one bit with each term.</summary>
     private static DoubleDouble ArcTangentSeries(double x)
     {
         DoubleDouble ratio = (DoubleDouble)(x * x) / (1 + (x * x));

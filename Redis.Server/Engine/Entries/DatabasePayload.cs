@@ -1,14 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Wraps a payload for a database other than 0, as the RESP request <c>SELECT number payload</c>. The number is 4
-/// bytes, little-endian.
+/// Wraps a log entry's payload that is meant for a database other than 0, as the RESP request <c>SELECT number
+/// payload</c>. The number is 4 bytes, little-endian.
 /// </summary>
 /// <remarks>
 /// The wrapper is RESP so that release 0.1.0, which has only database 0, reads it as a SELECT with too many arguments
-/// and changes nothing. Newer members also change nothing until the group has reached
-/// <see cref="GroupVersion.Databases"/>. All members thus agree, and the proposing node need not know the group
-/// version.
+/// and changes nothing. Newer members likewise change nothing until all members support
+/// <see cref="GroupVersion.Databases"/>. So the members agree during a rolling upgrade, and the proposing node need not
+/// know which releases they run.
 /// </remarks>
 internal static class DatabasePayload
 {
@@ -18,6 +18,7 @@ internal static class DatabasePayload
 
     private static ReadOnlySpan<byte> End => "\r\n"u8;
 
+    // The offset of the inner payload's length, which is written in decimal digits.
     private static int LengthAt => Begin.Length + sizeof(int) + Middle.Length;
 
     /// <summary>Whether a payload names its database.</summary>
@@ -56,6 +57,8 @@ internal static class DatabasePayload
             return 0;
 
         int database = new PayloadReader(payload, Begin.Length).Int();
+
+        // The inner payload lies between the CRLF that ends its length and the final CRLF.
         payload = payload[(LengthAt + payload[LengthAt..].IndexOf(End) + End.Length)..^End.Length];
         return database;
     }

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The user who sent a request, and the ACL revision against which the receiving node checked it.</summary>
+/// <summary>
+/// The user who sent a request, and the ACL revision (a count of the changes to users) against which the receiving node
+/// checked the request.
+/// </summary>
 /// <param name="revision">See <see cref="ReplicatedUsers.Revision"/>.</param>
 /// <param name="isShared">
 /// Whether the user was stored in the replicated state at that revision, and not only in the node's configuration.
@@ -22,20 +25,23 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 }
 
 /// <summary>
-/// The header that identifies a request's user (<see cref="RequestUser"/>). Requires
-/// <see cref="GroupVersion.OrderedRights"/>.
+/// The header of a log entry's payload that identifies the request's user (<see cref="RequestUser"/>). It is written
+/// only once all members support <see cref="GroupVersion.OrderedRights"/>. Its first byte, the kind, selects one of
+/// three layouts.
 /// </summary>
 /// <remarks>
 /// <para>
-/// General layout: kind, revision (8 bytes), replicated flag (1), name length (4), name, inner payload.
+/// User, the general layout: kind, revision (8 bytes), <see cref="RequestUser.IsShared"/> (1), name length (4), name,
+/// inner payload.
 /// </para>
 /// <para>
-/// For the default user of a cluster whose users have never changed, the header is the kind alone.
+/// DefaultUser: the kind alone. It stands for the default user of a cluster whose users have never changed.
 /// </para>
 /// <para>
-/// A node that lags may accept a connection without a password although the log already requires one. If a connection
-/// was accepted without a password later than the last entry that its node has applied, the header is therefore: kind,
-/// revision, admission time (8 bytes each).
+/// Anonymous: kind, revision (8 bytes), and the time at which the connection was accepted without a password (8). A
+/// lagging node may accept such a connection although an entry that it has not applied yet sets a password. The time
+/// lets every node detect this case. The layout is used until the node has applied an entry at least as recent as that
+/// time.
 /// </para>
 /// </remarks>
 internal static class UserPayload

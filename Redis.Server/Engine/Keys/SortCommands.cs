@@ -46,11 +46,13 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Finds the STORE key the way that members do before <see cref="GroupVersion.ParsedKeys"/>. Unlike
-    /// <see cref="ParseKeys"/>, this misreads a destination key named like an option, such as "get".
+    /// Finds the STORE key as older releases do. It is used until all members of the Raft group support
+    /// <see cref="GroupVersion.ParsedKeys"/>, so that they agree on the keys. Unlike <see cref="ParseKeys"/>, this
+    /// misreads a destination key named like an option, such as "get".
     /// </summary>
     private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
     {
+        // Keep only the source key, which is argument 1.
         if (keys.Count > 0)
             keys.RemoveAll(key => key.Position > 1);
         int store = -1;
@@ -85,26 +87,27 @@ internal static class SortCommands
         if (mayStore && source.Object is SortedSetValue { Packed: not null })
             ((SortedSetValue)context.Keyspace.FindForWrite(args[1]).Object!).ConvertToTable();
 
-        bool isSorted = options.By is not { IsConstant: true };
-        if (!isSorted && source.Type == RedisType.Set && options.StoreKeyIndex != 0)
+        // A constant BY pattern (one without '*') disables sorting. StoreKeyIndex is 0 without STORE.
+        bool mustSort = options.By is not { IsConstant: true };
+        if (!mustSort && source.Type == RedisType.Set && options.StoreKeyIndex != 0)
         {
             // A set has no defined order, so sort it anyway to make the stored result deterministic.
-            isSorted = options.IsAlphabetic = true;
+            mustSort = options.IsAlphabetic = true;
             options.By = null;
         }
 
         // Without sorting, lists and sorted sets keep their own order, reversed for DESC. A set has no order to
         // reverse.
         Range limit = Limit(options, source.Object?.Count ?? 0);
-        SortItem[] items = Elements(source, isSorted ? Range.All : limit,
-            isReversed: !isSorted && options.IsDescending && source.Type != RedisType.Set);
-        if (isSorted && !TrySort(context, options, items, limit))
+        SortItem[] items = Elements(source, mustSort ? Range.All : limit,
+            isReversed: !mustSort && options.IsDescending && source.Type != RedisType.Set);
+        if (mustSort && !TrySort(context, options, items, limit))
         {
             context.Reply.Error("ERR One or more scores can't be converted into double"u8);
             return;
         }
 
-        ReadOnlySpan<SortItem> wanted = isSorted ? items.AsSpan()[limit] : items;
+        ReadOnlySpan<SortItem> wanted = mustSort ? items.AsSpan()[limit] : items;
         if (options.StoreKeyIndex == 0)
             Reply(context, options, wanted);
         else
@@ -149,8 +152,9 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Sorts the items. Equal items keep their order, except with ALPHA, BY and LIMIT together, where they are ordered
-    /// as by Redis's partial sort. Returns false if a numeric sort meets a value that is not a number.
+    /// Sorts the items. Equal items normally keep their order. With ALPHA, BY and LIMIT together, Redis uses an
+    /// unstable partial sort, whose order of equal items is reproduced here. Returns false if a numeric sort meets a
+    /// value that is not a number.
     /// </summary>
     private static bool TrySort(CommandContext context, SortOptions options, SortItem[] items, Range wanted)
     {
@@ -207,9 +211,9 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Parses a sort weight strictly, as ZADD does. Before <see cref="GroupVersion.Redis88"/>, and for commands
-    /// replicated from a possibly older Redis, it follows strtod instead: the text ends at a NUL, leading space is
-    /// skipped, and empty text is 0.
+    /// Parses a sort weight strictly, as ZADD does. Two cases use the lenient parsing of older Redis versions instead:
+    /// replies follow Redis 7.0 rather than 8.8, or the command was replicated from an upstream Redis. Lenient parsing
+    /// follows strtod: the text ends at a NUL, leading space is skipped, and empty text is 0.
     /// </summary>
     private static bool TryScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
     {
@@ -275,6 +279,8 @@ internal static class SortCommands
     private struct SortItem
     {
         public byte[] Element;
+
+        // The value to sort by: the element itself, or what the BY pattern finds for it (null if nothing).
         public byte[]? By;
         public double Score;
         public int Position;

@@ -2,12 +2,15 @@ using System.Buffers.Binary;
 
 namespace Redis.Server.Engine;
 
-/// <summary>Stores the replies to requests with an idempotency token until their retention ends.</summary>
+/// <summary>
+/// Stores the replies to requests that carry an idempotency token (RAFT.ONCE), so that a retry gets the stored reply
+/// instead of running again. Each reply is kept until its expiry time.
+/// </summary>
 /// <remarks>
 /// <para>
 /// Records are appended to blocks, so a snapshot can reference them without copying. A block is freed when all its
-/// records have expired. Most tokens are new, which a Bloom filter detects without a search. The remaining tokens are
-/// searched in the blocks, newest first.
+/// records have expired. Most tokens are new, which a Bloom filter detects without a search. Any other token is looked
+/// up in the hash index of each block, newest block first.
 /// </para>
 /// <para>
 /// Record layout, in memory and in snapshots (little-endian): expiry time (8 bytes), request fingerprint (8), reply
@@ -25,7 +28,8 @@ internal sealed class StoredReplies
     private const int MinFilterTokens = 1024;
     private const int MaxFilterTokens = 1 << 30;
 
-    // The filter is rebuilt incrementally: SlotsPerStep index slots for every TokensPerStep new tokens.
+    // A full filter is rebuilt incrementally. After every TokensPerStep new tokens, the tokens in SlotsPerStep slots of
+    // a block's hash index are added to the new filter.
     private const int SlotsPerStep = 64;
     private const int TokensPerStep = 8;
 
@@ -60,8 +64,8 @@ internal sealed class StoredReplies
     }
 
     /// <summary>
-    /// Finds the newest reply stored for a token. Returns false if there is none, or if it has expired at cluster time
-    /// <paramref name="now"/>.
+    /// Finds the newest reply stored for a token. Returns false if there is none, or if it has expired at
+    /// <paramref name="now"/>, which is a time by the leader's clock.
     /// </summary>
     public bool TryFind(ReadOnlySpan<byte> token, ulong hash, long now, out StoredReply reply)
     {
@@ -116,6 +120,8 @@ internal sealed class StoredReplies
         _latest = _latest == block ? null : _latest;
         Count -= block.Count;
         AddMemoryBytes(-block.MemoryBytes);
+
+        // The remaining blocks have moved down by one, so adjust the position of the filter rebuild.
         if (--_nextBlocks < 0)
             (_nextBlocks, _nextSlot) = (0, 0);
 
@@ -151,23 +157,24 @@ internal sealed class StoredReplies
     /// <summary>Adds the unexpired replies to the digest with which members compare their states.</summary>
     public void AddTo(ref Digest digest, long now)
     {
+        // Only the newest record of each token counts.
         Dictionary<ulong, Digest> latest = [];
         foreach (StoredReplyBlock block in _blocks)
         {
             for (ReadOnlySpan<byte> left = block.Records.Span; !left.IsEmpty;)
             {
-                StoredReply answer = ReadFirst(left);
-                left = left[answer.Length..];
-                latest.Remove(SipHash.Hash(answer.Token));
-                if (answer.ExpiresAt <= now)
+                StoredReply stored = ReadFirst(left);
+                left = left[stored.Length..];
+                latest.Remove(SipHash.Hash(stored.Token));
+                if (stored.ExpiresAt <= now)
                     continue;
 
                 Digest replyDigest = default;
-                replyDigest.Add(answer.ExpiresAt);
-                replyDigest.Add((long)answer.Fingerprint);
-                replyDigest.Add(answer.Token);
-                replyDigest.Add(answer.Reply);
-                latest.Add(SipHash.Hash(answer.Token), replyDigest);
+                replyDigest.Add(stored.ExpiresAt);
+                replyDigest.Add((long)stored.Fingerprint);
+                replyDigest.Add(stored.Token);
+                replyDigest.Add(stored.Reply);
+                latest.Add(SipHash.Hash(stored.Token), replyDigest);
             }
         }
 
@@ -176,7 +183,7 @@ internal sealed class StoredReplies
     }
 
     /// <summary>
-    /// Adds records from a snapshot or another group. If any is malformed, adds none and returns false.
+    /// Adds records from a snapshot or from another shard group. If any is malformed, adds none and returns false.
     /// </summary>
     public bool TryLoad(ReadOnlySpan<byte> records)
     {
@@ -210,10 +217,10 @@ internal sealed class StoredReplies
     /// <summary>Reads the first record. Its length is 0 if it is truncated or malformed.</summary>
     public static StoredReply ReadFirst(ReadOnlySpan<byte> records)
     {
-        int answer = BinaryPrimitives.ReadInt32LittleEndian(records[16..]);
-        int token = records[23];
-        return answer < 0 || answer > records.Length - HeaderSize - token ? default
-            : new StoredReply(records[..(HeaderSize + token + answer)], LengthOf(token, answer));
+        int replyBytes = BinaryPrimitives.ReadInt32LittleEndian(records[16..]);
+        int tokenBytes = records[23];
+        return replyBytes < 0 || replyBytes > records.Length - HeaderSize - tokenBytes ? default
+            : new StoredReply(records[..(HeaderSize + tokenBytes + replyBytes)], LengthOf(tokenBytes, replyBytes));
     }
 
     private static int LengthOf(int tokenLength, int replyLength) =>
@@ -234,7 +241,8 @@ internal sealed class StoredReplies
     }
 
     /// <summary>
-    /// Advances the filter rebuild by one step, so that no single entry has to add millions of tokens.
+    /// Advances the filter rebuild by one step, so that no single request has to wait while millions of tokens are
+    /// added.
     /// </summary>
     private void RebuildFilterStep()
     {

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Restores the stored RAFT.ONCE replies from a snapshot, which has one field per block. <see cref="Save"/> is empty
-/// because the replies may take gigabytes: <see cref="SnapshotView"/> writes them incrementally after the keys.
+/// Restores from a snapshot the replies that are kept for retries of idempotent requests (RAFT.ONCE). The snapshot has
+/// one auxiliary RDB field per block of replies. <see cref="Save"/> is empty because the replies may take gigabytes:
+/// <see cref="SnapshotView"/> writes them incrementally after the keys instead.
 /// </summary>
 internal sealed class StoredRepliesPart(Databases databases) : ISnapshotPart
 {

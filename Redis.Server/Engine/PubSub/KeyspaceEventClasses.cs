@@ -21,7 +21,7 @@ internal enum KeyspaceEventClasses
     New = 1 << 13,       // n
     Overwritten = 1 << 14,      // o
     TypeChanged = 1 << 15,      // c
-    Array = 1 << 16,            // a: accepted, but there are no arrays
+    Array = 1 << 16,            // a: accepted, but this server lacks Redis's array type
     Subkeyspace = 1 << 17,      // S
     Subkeyevent = 1 << 18,      // T
     SubkeyspaceItem = 1 << 19,  // I

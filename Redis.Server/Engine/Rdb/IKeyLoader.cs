@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Inserts the keys of an RDB file into their keyspaces, preserving their order.</summary>
+/// <summary>
+/// Inserts the keys of an RDB file into their keyspaces, preserving their order. An implementation may insert them in
+/// the background, so a duplicate key may be reported only by a later call.
+/// </summary>
 internal interface IKeyLoader : IDisposable
 {
     /// <summary>Adds the next key. An expiry of -1 means none.</summary>

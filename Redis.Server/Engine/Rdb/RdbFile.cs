@@ -8,12 +8,15 @@ internal static class RdbFile
     /// <summary>Prefix of the auxiliary fields of this server. Redis ignores them.</summary>
     public const string FieldPrefix = "raft-";
 
-    /// <summary>Marks a file as written by this server, so that values keep their encoding and order.</summary>
+    /// <summary>
+    /// Marks a file as written by this server, so that the loader preserves the encoding of each value and the order of
+    /// its elements.
+    /// </summary>
     public static ReadOnlySpan<byte> FormatField => "raft-format"u8;
 
     /// <summary>
-    /// Lists the keys that were saved out of order, as pairs of (position in the file, index in the keyspace), each 4
-    /// bytes, little-endian.
+    /// Lets the loader restore the order of the keyspace. It lists the keys that were saved out of that order, as pairs
+    /// of (position in the file, index in the keyspace), each 4 bytes, little-endian.
     /// </summary>
     public static ReadOnlySpan<byte> OrderField => "raft-order"u8;
 
@@ -27,7 +30,8 @@ internal static class RdbFile
     public static ReadOnlySpan<byte> StreamSupplementField => "raft-stream-supplement"u8;
 
     /// <summary>
-    /// Marks the next set as not having the default encoding for its members (<see cref="SetEncodingField"/>).
+    /// Marks the next set as a listpack where the loader would choose a hash table, or the reverse
+    /// (<see cref="SetEncodingField"/>).
     /// </summary>
     public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 
@@ -123,7 +127,10 @@ internal static class RdbFile
         WriteField(output, name, digits[..length]);
     }
 
-    /// <summary>Whether the name of an auxiliary field occurs anywhere in a file, perhaps as part of a value.</summary>
+    /// <summary>
+    /// Searches a file's bytes for the name of an auxiliary field. A key or value that contains the name gives a false
+    /// positive.
+    /// </summary>
     public static bool ContainsFieldName(Stream snapshot, ReadOnlySpan<byte> name)
     {
         byte[] buffer = new byte[256 * 1024];
@@ -135,6 +142,7 @@ internal static class RdbFile
             if (read.IndexOf(name) >= 0)
                 return true;
 
+            // Keep the end of the buffer, because the name may span two reads.
             kept = Math.Min(read.Length, name.Length - 1);
             read[^kept..].CopyTo(buffer);
         }

@@ -20,6 +20,8 @@ internal sealed class RdbInput
     private byte[] _compressed = [];
     private int _position;
     private int _end;
+
+    // The position in the buffer up to which _checksum is computed.
     private int _checksummed;
     private long _bufferOffset;
     private ulong _checksum;
@@ -157,7 +159,7 @@ internal sealed class RdbInput
         if (first == RdbFormat.EncodedLzf)
         {
             ulong length = ReadLength();
-            _ = ReadLength();
+            _ = ReadLength(); // the uncompressed length
             Skip(length);
         }
         else if (first < RdbFormat.EncodedInt8)
@@ -201,6 +203,8 @@ internal sealed class RdbInput
 
     private ulong ReadLength(byte first)
     {
+        // The top two bits give the form: 00 is a 6-bit length, 01 a 14-bit length, and 10 a 32- or 64-bit length in
+        // the bytes that follow.
         switch (first >> 6)
         {
             case 0:
@@ -230,6 +234,8 @@ internal sealed class RdbInput
     {
         int compressedLength = CheckStringLength(ReadLength());
         int length = CheckStringLength(ReadLength());
+
+        // At best, every 3 compressed bytes expand to Lzf.MaxMatch bytes. Reject a larger length before allocating.
         if ((long)length > ((long)compressedLength + 2) / 3 * Lzf.MaxMatch)
             throw CorruptionError($"LZF string of {compressedLength} bytes cannot expand to {length}");
 

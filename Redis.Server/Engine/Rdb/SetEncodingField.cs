@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Preserves whether a set is a listpack or a hash table, which Redis 7.0's format does not record. An auxiliary field
-/// before the key marks a set whose encoding differs from the default for its members.
+/// Preserves whether a set is a listpack or a hash table, which Redis 7.0's format does not record. By default, the
+/// loader chooses the encoding from the number and the lengths of the members. If a set has the other encoding, an
+/// empty auxiliary field before its key marks it.
 /// </summary>
 internal sealed class SetEncodingField
 {
@@ -11,7 +12,7 @@ internal sealed class SetEncodingField
 
     private bool _isNonDefault;
 
-    /// <summary>Writes the field before its set, if it needs one.</summary>
+    /// <summary>Writes the field if the set has the non-default encoding. An intset never needs the field.</summary>
     public static void Write(SetValue set, RdbOutput output)
     {
         if (set.Integers == null && set.IsPacked != IsPackedByDefault(set))

@@ -4,7 +4,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Reads a zipmap (Redis 2.4 and earlier): a count byte, the pairs, 0xFF. Each pair is: key length, key, value length,
-/// number of unused bytes (1), value, the unused bytes. A length is one byte, or 0xFE and 4 bytes.
+/// number of unused bytes (in 1 byte), value, the unused bytes. A length is one byte, or 0xFE and 4 bytes.
 /// </summary>
 internal sealed class ZipMapReader : PackedReader
 {
@@ -22,7 +22,7 @@ internal sealed class ZipMapReader : PackedReader
         if (first == End && !_isValue)
         {
             CheckEnd();
-            Position--;
+            Position--; // stay on the terminator, so that another call returns false too
             element = default;
             return false;
         }
@@ -41,6 +41,6 @@ internal sealed class ZipMapReader : PackedReader
     protected override void ReadHeader()
     {
         _isValue = false;
-        Take(1);
+        Take(1); // skip the count
     }
 }

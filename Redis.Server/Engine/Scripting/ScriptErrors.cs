@@ -18,8 +18,9 @@ internal static partial class ScriptErrors
         bool isInPrelude = preludeMatch.Success;
         if (isInPrelude)
         {
-            // The error was raised inside the prelude. Lua 5.1 implements these functions in C, so there they have no
-            // source location, and an argument error reports the location of the calling script.
+            // The error was raised inside the prelude. In Lua 5.1 these library functions are written in C and have no
+            // source location, so remove the prelude's location. For an argument error, Lua 5.1 reports the location of
+            // the calling script instead.
             message = message[preludeMatch.Length..];
             if (!message.StartsWith("attempt to ", StringComparison.Ordinal) && scriptLocation is { } script)
                 message = $"{script.ShortSource}:{script.Line}: {message}";
@@ -27,12 +28,13 @@ internal static partial class ScriptErrors
 
         message = ErrorWithVariableName().Replace(message, match =>
         {
-            if (isInPrelude)
             // Hide the names of the prelude's variables.
+            if (isInPrelude)
             {
                 return $"attempt to {match.Groups["what"].Value} a {match.Groups["type"].Value} value";
             }
 
+            // Lua 5.1 names the variable first: "attempt to call global 'f' (a nil value)".
             string name = match.Groups["name"].Value == "integer index" ? "?" : match.Groups["name"].Value;
             string problem = $"attempt to {match.Groups["what"].Value} ";
             return match.Groups["kind"].Value is "constant" or "for iterator"

@@ -25,9 +25,9 @@ internal enum ScriptVerdict
 /// <para>
 /// The script therefore pauses after each fixed amount of work, at the same instruction on every replica. The leader
 /// appends a <see cref="ScriptVerdict"/> to the log, identified by the script's entry index and a sequence number.
-/// Every replica waits for that verdict and follows it, also when it replays the log. If the script calls a node-local
-/// command, whose reply differs between nodes, the leader appends its own reply to the log in the same way, and every
-/// replica uses that reply.
+/// Every replica waits for that verdict and follows it, also when it replays the log. A script may also call a
+/// node-local command, whose reply differs between nodes. The leader then appends its own reply to the log in the same
+/// way, and every replica uses that reply.
 /// </para>
 /// <para>
 /// A script that runs as a read, without a log entry, executes on one node only, which can stop it immediately. For
@@ -37,6 +37,7 @@ internal enum ScriptVerdict
 /// <remarks>Used only on the apply thread, except for <see cref="BusyError"/>.</remarks>
 internal sealed class ScriptMonitor(CommandContext context)
 {
+    // The minimum time between two rounds of serving other clients, in milliseconds.
     private const int ServeInterval = 10;
 
     private static readonly byte[] BusyInScript =
@@ -46,12 +47,16 @@ internal sealed class ScriptMonitor(CommandContext context)
 
     private volatile byte[]? _busyError;
     private ScriptEngine? _engine;
+
+    // The SHA-1 digest or function name of the running script; null while no script runs.
     private string? _name;
     private bool _isFunction;
     private bool _isReplicated;
     private bool _isKilled;
     private long _startedAt;
     private long _servedAt;
+
+    // The running script's log entry, and how many verdicts and leader replies that entry has waited for.
     private long _entryIndex;
     private int _decisionCount;
 
@@ -138,7 +143,10 @@ internal sealed class ScriptMonitor(CommandContext context)
         return agreed;
     }
 
-    /// <summary>Serves other clients at intervals, once the script has run for busy-reply-threshold.</summary>
+    /// <summary>
+    /// Once the script has run for busy-reply-threshold, lets the node answer other clients at intervals. They get
+    /// BUSY, but can send SCRIPT KILL.
+    /// </summary>
     public void ServeOtherClients()
     {
         long now = Milliseconds;

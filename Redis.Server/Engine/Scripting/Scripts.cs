@@ -51,6 +51,8 @@ internal sealed class Scripts : IDisposable
         {
             ReadOnlySpan<byte> code = script.Body.AsSpan(script.Header.CodeStart);
             script.Compiled = Engine.CompileScript(code, out error);
+
+            // The script is read-only if its source reveals every command that it calls, and all of them are reads.
             script.IsInferredReadOnly = script.Compiled is not null
                 && CalledCommands.Analyze(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
         }
@@ -60,10 +62,12 @@ internal sealed class Scripts : IDisposable
 
     public void Dispose() => _engine?.Dispose();
 
-    // Whether a script that calls this command can still run as a read, without a log entry.
+    // Whether a script that calls this command can still run as a read, without a log entry. The command must not
+    // write, and scripts must be allowed to call it. It must either be a data command (one with a Handler), or a
+    // non-blocking command that needs no data, such as TIME.
     private bool IsRead(string name) =>
         Context.Table.Find(Encoding.Latin1.GetBytes(name))
             is { Subcommands.Count: 0, MayWrite: false, EntersLog: false } command
-            && !command.Has(CommandFlags.NoScript)
+        && !command.Has(CommandFlags.NoScript)
         && (command.Handler is not null || (KeylessCommands.Has(command) && !command.Has(CommandFlags.Blocking)));
 }

@@ -10,8 +10,8 @@ namespace Redis.Server.Engine;
 internal struct Digest : IEquatable<Digest>
 {
     /// <summary>
-    /// The fixed cost of hashing one key or element, as an equivalent number of bytes. Incremental digests charge it
-    /// against their budget per step.
+    /// A large digest is computed in steps, each with a budget in bytes. Every key or element uses up this much of the
+    /// budget in addition to its length.
     /// </summary>
     public const int ItemCost = 64;
 
@@ -27,6 +27,8 @@ internal struct Digest : IEquatable<Digest>
         foreach (Keyspace keyspace in databases.Used)
         {
             Digest one = Of(keyspace);
+
+            // Include the database number, so that it matters in which database a key is. Empty databases add nothing.
             if (keyspace.Number > 0 && keyspace.Count > 0)
                 one.Add(keyspace.Number);
             all.AddUnordered(one);
@@ -71,7 +73,9 @@ internal struct Digest : IEquatable<Digest>
     /// <summary>Adds a number to the sequence; the order of calls matters.</summary>
     public void Add(long part) => Mix((ulong)part);
 
-    /// <summary>Adds a double by value (0 and -0 differ as they print differently).</summary>
+    /// <summary>
+    /// Adds the bits of a double. So 0 and -0 give different digests, as they give different replies.
+    /// </summary>
     public void Add(double part) => Mix(BitConverter.DoubleToUInt64Bits(part));
 
     /// <summary>Adds an element of an unordered collection: the order of such calls does not matter.</summary>
@@ -95,6 +99,8 @@ internal struct Digest : IEquatable<Digest>
     {
         Span<ulong> block = [_a, _b, word];
         _a = SipHash.Hash(MemoryMarshal.AsBytes(block));
+
+        // The multiplier is 2^64 divided by the golden ratio, a common constant for mixing bits.
         _b = (_b ^ word) * 0x9E3779B97F4A7C15 + ulong.RotateLeft(_a, 29);
     }
 }

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The external representations of one data type: its name, RDB format, commands and digest.</summary>
+/// <summary>
+/// Converts the values of one Redis data type to their external forms: the type name, the RDB encoding, the commands
+/// that recreate a value, and the digest of DEBUG DIGEST.
+/// </summary>
 internal abstract class ValueSerializer
 {
     /// <summary>The type's name in TYPE and SCAN.</summary>
@@ -11,12 +14,16 @@ internal abstract class ValueSerializer
 
     /// <summary>
     /// Writes a small value at once and returns null. For a large value, returns an enumeration whose steps each write
-    /// a part; the value must not change meanwhile. Tables are written in index order, so that a replica that loads one
-    /// picks the same random members.
+    /// a part; the yielded bools mean nothing, and the value must not change meanwhile. Hash tables are written in
+    /// their internal order, because commands such as SPOP pick members by position and must pick the same ones on a
+    /// replica that loads the file.
     /// </summary>
     public abstract IEnumerable<bool>? WriteRdb(RedisObject value, RdbDialect dialect, RdbOutput output);
 
-    /// <summary>See <see cref="ValueCommands.Write"/>. The value may change as soon as this returns.</summary>
+    /// <summary>
+    /// Returns an enumeration whose steps each write some of the commands that recreate the value; null if commands
+    /// cannot express it (<see cref="ValueCommands.Write"/>). The value may change as soon as this returns.
+    /// </summary>
     public abstract IEnumerable<bool>? WriteCommands(RedisObject value, byte[] key, RespWriter output);
 
     /// <summary>Adds Redis's type number and the contents to a digest.</summary>

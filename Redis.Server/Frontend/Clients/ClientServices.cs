@@ -4,7 +4,9 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The services that all connections, node-local commands and modules of a node share.</summary>
+/// <summary>
+/// The services that all connections, modules and node-local commands (those that bypass the log) of a node share.
+/// </summary>
 internal sealed class ClientServices
 {
     // Transactions may queue this much even if maxmemory is smaller.
@@ -26,16 +28,19 @@ internal sealed class ClientServices
     public ITopology? Topology => Host.Router?.Topology;
 
     /// <summary>
-    /// The mode that HELLO and INFO report. A single group is standalone, because it accepts requests whose keys are in
-    /// different hash slots. StackExchange.Redis avoids nodes whose mode differs from that of the others.
+    /// The mode that HELLO and INFO report. An unsharded Raft group reports "standalone", because it accepts requests
+    /// whose keys are in different hash slots. All nodes must report the same mode, because StackExchange.Redis avoids
+    /// a node whose mode differs.
     /// </summary>
     public string Mode => Topology is null ? "standalone" : "cluster";
 
+    /// <summary>After a restart, delays replies about hash slot ownership until this node has caught up.</summary>
     public SlotQueryBarrier SlotQueryBarrier =>
         field ??= new SlotQueryBarrier(Host.ApplyLoop, Host.Consensus, () => Host.Router is { IsEnabled: true });
 
     public SlotIndexer SlotIndexer => field ??= new SlotIndexer(this);
 
+    /// <summary>Decides whether this node reports itself to a client as a master or as a replica.</summary>
     public ReportedRole Role => field ??= new ReportedRole(this);
 
     /// <summary>The keys that clients cache (CLIENT TRACKING).</summary>
@@ -61,6 +66,7 @@ internal sealed class ClientServices
     /// </summary>
     public required CommandContext Context { get; init; }
 
+    /// <summary>The fields that modules add to INFO.</summary>
     public InfoRows InfoRows { get; } = new();
 
     public MetricRegistry Metrics { get; } = new();
@@ -83,9 +89,10 @@ internal sealed class ClientServices
 
     public required ClusterMembership Membership { get; init; }
 
-    /// <summary>The per-node objects of modules and other optional parts.</summary>
+    /// <summary>The objects that modules and other features attach to this node, one per type.</summary>
     public AttachedParts<ClientServices> Parts => field ??= new AttachedParts<ClientServices>(this);
 
+    /// <summary>Counts and times the executed commands.</summary>
     public CommandMeter Meter => Host.Meter;
 
     public SecretArguments Secrets => field ??= new SecretArguments(Options.Table);
@@ -96,6 +103,7 @@ internal sealed class ClientServices
 
     public ProtectedMode ProtectedMode => field ??= new ProtectedMode(Options, Users);
 
+    /// <summary>Authenticates the other nodes of the cluster.</summary>
     public NodeLogin NodeLogin => field ??= new NodeLogin(Options.Raft, Users);
 
     /// <summary>Converts ACL SETUSER and DELUSER to log entries.</summary>
@@ -115,6 +123,9 @@ internal sealed class ClientServices
     public void Admit(ClientSession session)
     {
         session.IsAuthenticated = Users.AllowsAnonymous;
+
+        // Record the time by the leader's clock. If this node lags and a password was already required at that time,
+        // the connection is logged out later.
         session.AdmittedAt = session.IsAuthenticated && ReplicatesUsers ? Host.ReadTime() : 0;
     }
 
@@ -146,8 +157,8 @@ internal sealed class ClientServices
     /// </summary>
     /// <param name="command">The command.</param>
     /// <param name="mayBeRetry">
-    /// Whether the transaction may be a retry of one that has already run. A retry may add no data, so that check is
-    /// left until its log entry is applied.
+    /// Whether the transaction may be a retry of one that has already run. Such a retry would add no data, so the
+    /// memory used by data is not checked until the log entry is applied.
     /// </param>
     public bool ExceedsQueueMemory(Command command, bool mayBeRetry) => Options.Data.MaxMemory is > 0 and long limit
         && (command.Has(CommandFlags.DenyOom) && !mayBeRetry

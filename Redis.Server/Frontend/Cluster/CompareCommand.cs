@@ -44,6 +44,7 @@ internal static class CompareCommand
         _ => "inconclusive",
     };
 
+    /// <summary>Returns true if the reply has been written, and false if it follows when the comparison ends.</summary>
     private static bool Compare(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (!client.Services.Host.Consensus.IsStarted)

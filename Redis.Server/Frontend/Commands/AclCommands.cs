@@ -3,8 +3,9 @@ using System.Security.Cryptography;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// ACL and its subcommands. In a cluster without an aclfile, SETUSER and DELUSER go through the log instead of these
-/// handlers (<see cref="UserEntries"/>).
+/// ACL and its subcommands. The handlers of SETUSER and DELUSER here change only this node's users. They run only if
+/// the node has an aclfile or is not in a cluster yet. Otherwise those two commands are replicated through the log
+/// (<see cref="UserEntries"/>).
 /// </summary>
 internal static class AclCommands
 {
@@ -98,6 +99,7 @@ internal static class AclCommands
         foreach (string hash in rights.Passwords)
             reply.BulkString(hash);
 
+        // The first selector holds the user's root permissions, which are fields of the outer map.
         WriteSelector(rights.Selectors[0], reply);
         reply.BulkString("selectors"u8);
         reply.ArrayHeader(rights.Selectors.Count - 1);
@@ -146,6 +148,7 @@ internal static class AclCommands
 
         if (args.Count == 2)
         {
+            // Redis also lists the category "array", after "string". This server implements none of its commands.
             reply.ArrayHeader(CommandInfo.Categories.Count + 1);
             foreach ((AclCategories listed, string name) in CommandInfo.Categories)
             {

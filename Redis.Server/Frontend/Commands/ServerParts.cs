@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>The per-node objects behind INFO.</summary>
+/// <summary>
+/// Gives access to the two per-node objects that produce INFO's fields. Each is created on first use.
+/// </summary>
 internal static class ServerParts
 {
     extension(ClientServices services)

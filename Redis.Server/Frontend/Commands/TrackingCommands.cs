@@ -1,11 +1,11 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO.</summary>
+/// <summary>The commands of client-side caching: CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO.</summary>
 internal static class TrackingCommands
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
 
-    /// <summary>Subcommands of CLIENT.</summary>
+    /// <summary>The command table's rows for these subcommands of CLIENT.</summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new LocalCommand("tracking", -3, Flags, AclCategories.Connection, Track),
@@ -37,6 +37,7 @@ internal static class TrackingCommands
         else if ((modes & TrackingModes.Broadcast) != 0 && client.Services.Topology is { Groups.Count: > 1 }
             && client.Services.Options.Raft.FollowerProxy)
         {
+            // This node forwards requests to other shard groups, but sees only the key changes of its own group.
             reply.Error("ERR BCAST would miss the keys of other shard groups: track without BCAST, "u8
                 + "or use a cluster client and raft.follower-proxy no"u8);
         }
@@ -51,6 +52,10 @@ internal static class TrackingCommands
         }
     }
 
+    /// <summary>
+    /// Parses the options after ON or OFF. <paramref name="redirect"/> is the id of the client that receives the
+    /// invalidations, or 0 without REDIRECT. Returns false after replying with an error.
+    /// </summary>
     private static bool TryParse(
         ClientConnection client, CommandArgs args, RespWriter reply, List<byte[]> prefixes, out TrackingModes modes,
         out long redirect)
@@ -126,6 +131,7 @@ internal static class TrackingCommands
         if ((modes & choices) == choices)
             return "ERR You can't specify both OPTIN mode and OPTOUT mode";
 
+        // One of OPTIN and OPTOUT is active, and the other is requested.
         if (before is not null && (((modes & choices) | (before.Modes & choices)) == choices))
         {
             return "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.";

@@ -1,6 +1,9 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>Applies the startup directives in order: those that set an option, and the few special ones.</summary>
+/// <summary>
+/// Applies the startup directives (lines of redis.conf, and command-line options) in order. Most set an option; a few,
+/// such as user and rename-command, are handled specially.
+/// </summary>
 internal static class DirectiveLoader
 {
     // Directives that have no entry in the option table.
@@ -11,11 +14,13 @@ internal static class DirectiveLoader
     /// <param name="errors">Receives an error for each unknown or invalid directive.</param>
     public static void Load(ServerOptions options, IEnumerable<Directive> directives, ConfigurationErrors errors)
     {
+        // The directive that set each option, so that a later validation error can point to its line.
         List<(Option Option, Directive Line)> given = [];
         foreach (Directive line in directives)
         {
             errors.Try(() =>
             {
+                // The arguments of a loadmodule line for the RedisRaft module become directives of their own.
                 foreach (Directive directive in LoadModuleDirective.Expand(line, options))
                     Apply(options, directive, given);
             });
@@ -30,17 +35,18 @@ internal static class DirectiveLoader
         if (!errors.IsEmpty)
             return; // skip the constraints: a rejected value could cause false conflicts
 
-        foreach (OptionConstraint pair in options.Table.Constraints)
+        foreach (OptionConstraint constraint in options.Table.Constraints)
         {
-            if (pair.Validate() is { } error)
-                errors.Add(given.FindLast(one => pair.Involves(one.Option)).Line.ToException(error));
+            if (constraint.Validate() is { } error)
+                errors.Add(given.FindLast(one => constraint.Involves(one.Option)).Line.ToException(error));
         }
     }
 
     private static void Apply(
         ServerOptions options, Directive directive, List<(Option Option, Directive Line)> given)
     {
-        // A misspelled option may carry a password, so show a value only if its option is known not to be sensitive.
+        // A misspelled option may carry a password, so error messages hide the value unless the option is known and
+        // holds no secret.
         Directive shown = options.Table.Find(directive.NamePrefix)?.Has(OptionFlags.Sensitive) == false
             ? directive : directive.Redacted;
         if (directive.IsUnbalanced)
@@ -64,8 +70,8 @@ internal static class DirectiveLoader
     private static string FormatSuggestion(ServerOptions options, string name) =>
         options.Table.Find(name) is not null ? ". Write a space between an option and its value"
         : NameSuggestion.Find(name, options.Table.All.Select(option => option.Name).Concat(SpecialDirectives))
-            is { } meant
-            ? $". Did you mean {meant}?" : "";
+            is { } suggestion
+            ? $". Did you mean {suggestion}?" : "";
 
     private static bool TryApplySpecial(ServerOptions options, Directive directive)
     {

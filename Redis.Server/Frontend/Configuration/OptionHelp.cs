@@ -24,6 +24,7 @@ internal static class OptionHelp
             output.WriteLine($"  {name,-15}{summary}");
         foreach (IGrouping<OptionSection, Option> section in table.All.GroupBy(o => o.Section))
         {
+            // Fault-injection options are hidden. Options that are accepted but ignored are listed by name below.
             if (section.Key is OptionSection.Failures or OptionSection.Accepted)
                 continue;
             output.WriteLine();

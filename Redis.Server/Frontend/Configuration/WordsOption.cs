@@ -1,7 +1,9 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// An option whose value is a list, separated by spaces or by <paramref name="separator"/> ("get,set").
+/// A configuration option whose value is a list, separated by spaces or by <paramref name="separator"/> ("get,set").
+/// <paramref name="accepts"/> describes the valid values in --help. <paramref name="check"/> returns the error text for
+/// an invalid list, and null for a valid one.
 /// </summary>
 internal sealed class WordsOption(
     string name,

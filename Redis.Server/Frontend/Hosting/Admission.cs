@@ -47,8 +47,8 @@ internal sealed class Admission
     }
 
     /// <summary>
-    /// Whether a snapshot from the leader is being loaded. This may overlap with starting or joining, and the node is
-    /// up only when loading and starting have both finished. Thread-safe.
+    /// Whether a snapshot from the leader is being loaded. This can happen while the node is still starting or joining,
+    /// so it is tracked separately from the stage. Thread-safe.
     /// </summary>
     public bool IsInstalling
     {
@@ -56,7 +56,10 @@ internal sealed class Admission
         set => _isInstalling = value;
     }
 
-    /// <summary>Whether the data differs from the majority's, and has yet to be reloaded. Thread-safe.</summary>
+    /// <summary>
+    /// Whether a comparison found that this node's data differs from the majority's, and the data has yet to be
+    /// reloaded. Thread-safe.
+    /// </summary>
     public bool IsDiverged
     {
         get => _isDiverged;
@@ -79,12 +82,14 @@ internal sealed class Admission
     };
 
     /// <summary>
-    /// Null on the leader; otherwise the error reply to a request for data. Called under the consensus lock.
+    /// Returns the error reply to a request for data, or null if this node is up and is the leader.
+    /// <paramref name="server"/> is null if Raft is not running; otherwise the caller must hold its lock.
     /// </summary>
     public byte[]? Refusal(RaftServer? server)
     {
         if (State == NodeState.Up && server is not null)
         {
+            // The hash slot 0 in MOVED is a placeholder. For a request with a key, SlotRedirection replaces it.
             return server.Role == RaftRole.Leader ? null
                 : server.Configuration.Find(server.Leader) is { } leader
                     ? Encoding.ASCII.GetBytes($"-MOVED 0 {HostPort.WithoutBrackets(leader.Address)}\r\n")

@@ -9,9 +9,10 @@ namespace Redis.Server.Frontend;
 internal sealed record GroupView(string ClusterId, int Self, long Term, Raft.Core.Member? Leader,
     IReadOnlyList<Raft.Core.Member> LeaderFirst)
 {
-    /// <summary>The members as other shard groups identify them.</summary>
+    /// <summary>The name (<see cref="NameOf"/>) and address of each member, as other shard groups know them.</summary>
     public List<ShardNode> Nodes => [.. LeaderFirst.Select(member => new ShardNode(NameOf(member.Id), member.Address))];
 
+    /// <summary>Captures the current view. If Raft is not running, the view has no leader and no members.</summary>
     public static GroupView Of(IConsensus consensus, NodeIdentity self) => consensus.Read(
         (server, _) =>
         {

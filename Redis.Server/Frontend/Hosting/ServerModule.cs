@@ -5,7 +5,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// A feature that the server can be built without. A module holds no state itself, because one process may run several
-/// nodes: it adds its parts to each node's options, replicated state and services, in that order.
+/// nodes. Instead, each node calls <see cref="AddOptions"/>, <see cref="AddState"/> and <see cref="Attach"/>, in that
+/// order, and the module attaches its objects to that node.
 /// </summary>
 internal abstract class ServerModule
 {
@@ -40,7 +41,10 @@ internal abstract class ServerModule
     /// <returns>The module's background work on this node; null if it has none.</returns>
     public virtual IModuleService? Attach(ClientServices services) => null;
 
-    /// <summary>A further file format from which a cluster can be bootstrapped; null if the module has none.</summary>
+    /// <summary>
+    /// Creates an importer of a new cluster's initial data from a further file format, such as the append-only file;
+    /// null if the module has none.
+    /// </summary>
     public virtual IInitialData? CreateInitialData(ServerOptions options, CommandContext context, ILogger logger) =>
         null;
 }
@@ -53,13 +57,16 @@ internal interface IModuleService : IDisposable
     {
     }
 
-    /// <summary>Called at each tick of the Raft clock. That thread sends heartbeats, so this must not block.</summary>
+    /// <summary>
+    /// Called at each tick of the Raft clock. It must not block, because the calling thread also sends the heartbeats.
+    /// </summary>
     void Tick()
     {
     }
 
     /// <summary>
-    /// Called under the consensus lock, when the leader changes, before any entry of the new leader is applied.
+    /// Called when the leader changes, before any entry of the new leader is applied. The lock that guards the Raft
+    /// server is held.
     /// </summary>
     void OnLeaderChanged(in RaftChange change)
     {

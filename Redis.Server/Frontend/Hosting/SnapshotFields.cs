@@ -8,7 +8,7 @@ namespace Redis.Server.Frontend;
 /// Raft's metadata in a snapshot. It is stored in auxiliary fields of the RDB file, which Redis ignores.
 /// </summary>
 /// <param name="Last">The last entry that the snapshot covers.</param>
-/// <param name="Time">The cluster time of that entry.</param>
+/// <param name="Time">The leader's timestamp in that entry, in Unix milliseconds.</param>
 /// <param name="ClusterId">The cluster id, 32 characters.</param>
 /// <param name="Configuration">The members as of the snapshot, and all node ids ever used.</param>
 internal sealed record SnapshotFields(EntryId Last, long Time, string ClusterId, ClusterConfiguration Configuration)

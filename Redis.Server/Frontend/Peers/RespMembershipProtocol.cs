@@ -4,8 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Sends the requests of <see cref="ClusterMembership"/> as RAFT.* commands, and classifies their error replies.
-/// <see cref="MemberCommands"/> and <see cref="BootstrapCommand"/> are the receiving side.
+/// Sends membership requests (bootstrap, join, change of address, removal) to other nodes as RAFT.* commands, and
+/// classifies their error replies. <see cref="MemberCommands"/> and <see cref="BootstrapCommand"/> are the receiving
+/// side.
 /// </summary>
 internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentity> self) : IMembershipProtocol
 {
@@ -14,6 +15,8 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
     {
         RespReply reply = await client.CallAsync(address, ["RAFT.BOOTSTRAP"], cancellationToken).ConfigureAwait(false);
+
+        // The fifth item, the cluster name, is optional.
         return reply.Items is [var instance, var phase, var clusterId, var seeds, ..]
             ? new(instance.Text, phase.Text, clusterId.Text, seeds.Text,
                 reply.Items.Count > 4 ? reply.Items[4].Text : "")
@@ -25,8 +28,9 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         RespReply reply =
             await client.CallAsync(address, ["RAFT.NODE", "INSTANCE"], cancellationToken).ConfigureAwait(false);
 
-        // A node that is still joining may not grant RAFT.NODE to raft.cluster-user. Treat NOPERM as success with an
-        // unknown instance id.
+        // The instance id is a random id of one run of a node. A node that is still joining might not yet permit
+        // RAFT.NODE for the user that peers log in as (raft.cluster-user). Treat that NOPERM as success with an unknown
+        // instance id.
         return !reply.IsError ? new(MembershipStatus.Done, reply.Text)
             : IsErrorWithPrefix(reply, "NOPERM") ? new(MembershipStatus.Done)
             : Classify(reply);
@@ -74,6 +78,8 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
                 : "the leader runs release 0.1.0: upgrade one release at a time");
         }
 
+        // A successful join replies with the node id and the cluster id. For other changes, any reply but an error
+        // means success.
         return reply.Items is [var nodeId, var clusterId]
                 && int.TryParse(nodeId.Text, CultureInfo.InvariantCulture, out int assigned)
             ? new(MembershipStatus.Done, clusterId.Text, assigned)
@@ -87,6 +93,10 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     private static bool IsErrorWithPrefix(RespReply reply, string prefix) =>
         reply.IsError && reply.Text.StartsWith(prefix, StringComparison.Ordinal);
 
+    /// <summary>
+    /// Maps an error reply to a status. Denied means that another member may still accept the request, and Refused that
+    /// none will. InDoubt means that the change may have taken effect.
+    /// </summary>
     private static MembershipReply Classify(RespReply reply)
     {
         string text = reply.ToString();

@@ -4,7 +4,7 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>How a request is answered. <see cref="Gate"/> decides this, and it never changes.</summary>
+/// <summary>How a request is answered. This is decided when the request arrives, and never changes.</summary>
 internal enum RequestKind : byte
 {
     /// <summary>By applying its log entry.</summary>
@@ -50,7 +50,9 @@ internal enum RequestState : byte
     /// <summary>A blocking command that waits in the replicated state (<see cref="BlockedRequests"/>).</summary>
     Blocked,
 
-    /// <summary>It has run, and waits for <see cref="IApplyLoop.Complete"/>.</summary>
+    /// <summary>
+    /// Its handler has run, and will supply the reply later through <see cref="IApplyLoop.Complete"/>.
+    /// </summary>
     Deferred,
 
     /// <summary>It waits for the reply of another shard group (<see cref="IShardRouter"/>).</summary>
@@ -61,12 +63,13 @@ internal enum RequestState : byte
 }
 
 /// <summary>
-/// One request from parsing to its reply. It is a slot of a <see cref="RequestStream"/>, and is reused afterwards.
+/// One request from parsing to its reply. The object is a slot in a connection's queue of unanswered requests
+/// (<see cref="RequestStream"/>), and is reused for a later request.
 /// </summary>
 /// <remarks>
 /// The usual paths are Staged, Proposed, Free for a write, and Staged, Confirming, Ready, Free for a read.
-/// <see cref="MayBecome"/> lists all transitions, and any other transition stops the node. Otherwise a request that is
-/// answered twice, or with another request's outcome, would silently give clients wrong results.
+/// <see cref="MayBecome"/> lists all transitions, and any other transition stops the node. Without this check, a bug
+/// could answer a request twice, or with another request's outcome, and go unnoticed.
 /// <para>The network thread owns a request until <see cref="RequestStream.Publish"/> hands it over, and the apply
 /// thread from then on.</para>
 /// </remarks>
@@ -96,7 +99,10 @@ internal sealed class ClientRequest
     /// </summary>
     public ReadOnlyMemory<byte> Payload { get; private set; }
 
-    /// <summary>The user and the watched keys of a staged write (<see cref="Envelope"/>).</summary>
+    /// <summary>
+    /// The bytes that precede the payload of a staged write in its log entry. They name the user and the watched keys
+    /// (<see cref="Envelope"/>).
+    /// </summary>
     public byte[]? Header { get; set; }
 
     /// <summary>The database of a staged write.</summary>
@@ -142,7 +148,8 @@ internal sealed class ClientRequest
     public void CopyTo(Span<byte> destination) => Write(destination, Header, Database, Payload.Span);
 
     /// <summary>
-    /// Fills a free slot. The bytes of a write must stay valid until it is submitted; others are copied.
+    /// Fills a free slot. The bytes of a read or a local command are copied. The bytes of a write are not, so they must
+    /// stay valid until the write is submitted.
     /// </summary>
     public void Stage(
         long number, RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, byte[]? header, int database)
@@ -180,7 +187,10 @@ internal sealed class ClientRequest
 
     public void MarkDeferred() => Become(RequestState.Deferred);
 
-    /// <param name="payload">Kept in case the key moves to another group meanwhile; otherwise empty.</param>
+    /// <param name="payload">
+    /// With sharding, the request's bytes, in case its key moves to another shard group while it is blocked. Empty
+    /// without sharding.
+    /// </param>
     public void MarkBlocked(ReadOnlyMemory<byte> payload)
     {
         Become(RequestState.Blocked);
@@ -203,7 +213,7 @@ internal sealed class ClientRequest
     }
 
     /// <summary>
-    /// Marks a request that one shard group has refused as sent to the next group, with a new payload.
+    /// Marks the request as sent to another shard group with a new payload, after the previous group refused it.
     /// </summary>
     public void MarkRelayed(byte[] payload)
     {
@@ -247,8 +257,8 @@ internal sealed class ClientRequest
     public static bool MayBecome(RequestState from, RequestState to) => to switch
     {
         RequestState.Staged => from is RequestState.Free,
-        // From Ready: a function call that turns out to write. From Blocked: a blocking command that is proposed again,
-        // because the leader wrongly presumed this node dead and ended its wait.
+        // From Ready: a function call that turns out to write. From Blocked: the leader wrongly presumed this node dead
+        // and cancelled its blocked commands, so the command is proposed again.
         RequestState.Proposed => from is RequestState.Staged or RequestState.Ready or RequestState.Blocked,
         RequestState.Confirming => from is RequestState.Staged,
         RequestState.Ready => from is RequestState.Staged or RequestState.Confirming or RequestState.Repeating,
@@ -259,6 +269,7 @@ internal sealed class ClientRequest
             or RequestState.Blocked or RequestState.Resolved,
         RequestState.Resolved => from is RequestState.Staged or RequestState.Proposed or RequestState.Confirming
             or RequestState.Ready or RequestState.Repeating or RequestState.Relayed,
+        // The remaining target is Free.
         _ => from is RequestState.Proposed or RequestState.Ready or RequestState.Blocked or RequestState.Deferred
             or RequestState.Resolved,
     };
@@ -286,6 +297,7 @@ internal sealed class ClientRequest
     private void Fail(string rule) =>
         throw new UnreachableException($"Request {Number} ({Kind}, {State}, {Command?.FullName}): {rule}.");
 
+    /// <summary>Copies the request and its headers into a buffer of this slot, which becomes the payload.</summary>
     private void Keep(byte[]? header, int database, ReadOnlySpan<byte> bytes)
     {
         int length = LengthOf(header, database, bytes.Length);

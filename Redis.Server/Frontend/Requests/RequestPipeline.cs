@@ -4,14 +4,16 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Turns a connection's input into batches of requests: parses them, passes each through the <see cref="Gate"/>, and
-/// submits the batch with one call. A request is "staged" while it is in the batch being built. Earlier batches may
-/// still be in flight. Network thread only, unless stated otherwise.
+/// Turns a connection's input into batches of requests: parses them, has the <see cref="Gate"/> check each (arity,
+/// login, permissions, memory), and submits the batch with one call. A request is "staged" while it is in the batch
+/// being built. Earlier batches may still be in flight; to "drain" is to wait for all their replies. Network thread
+/// only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A batch ends early when the next request has to wait (<see cref="WaitAsync"/>): for the reply to an earlier request
-/// that may change its meaning (such as AUTH), for the <see cref="RequestWindow"/>, for the <see cref="UserBarrier"/>,
-/// or for the end of a pause.
+/// A batch ends early when the next request has to wait (<see cref="WaitAsync"/>). There are four reasons. An earlier
+/// request, such as AUTH, may change its meaning. Too many requests are in flight (<see cref="RequestWindow"/>). This
+/// node must first apply the latest ACL changes (<see cref="UserBarrier"/>). Or clients are paused, by CLIENT PAUSE or
+/// during an election.
 /// </remarks>
 internal sealed class RequestPipeline
 {
@@ -26,14 +28,20 @@ internal sealed class RequestPipeline
     private readonly UserHeaders _userHeaders;
     private readonly RequestParser _parser = new();
     private RequestWindow _window = new();
+
+    // Decides which shard group serves each request; null without sharding.
     private IConnectionRoute? _route;
     private long _bytesParsed;
     private long _bytesAnswered;
     private bool _mustDrain;
+
+    // The number of the request whose reply later writes must wait for (see HoldBackWrites).
     private long _writesWaitFor;
     private volatile bool _isPaused;
     private bool _disconnectedWhileWaiting;
     private volatile TaskCompletionSource? _drained;
+
+    // The start time and the number of the request whose latency is being sampled. The number is 0 if there is none.
     private long _timedSince;
     private long _timedRequest;
 
@@ -109,7 +117,7 @@ internal sealed class RequestPipeline
     {
         if (_disconnectedWhileWaiting)
         {
-            _client.StageClose(default); // it could pop an element that no client would receive
+            _client.StageClose(default); // the command could pop an element that no client would receive
             return;
         }
 
@@ -132,7 +140,8 @@ internal sealed class RequestPipeline
     public void DrainAfterThis() => _mustDrain = true;
 
     /// <summary>
-    /// Allows only reads to be staged until the latest request, an FCALL that may turn out to write, is answered.
+    /// Holds back later writes until the latest staged request is answered. That request is an FCALL that starts as a
+    /// read, but may turn out to write. Later reads can still be staged.
     /// </summary>
     public void HoldBackWrites() => _writesWaitFor = _requests.LastStaged;
 
@@ -185,15 +194,16 @@ internal sealed class RequestPipeline
         if (_requests.InFlight > 0)
             return;
 
+        // A count of -1 means that no EXEC was in flight.
         if (_client.Transaction.InFlight.Count >= 0)
             _client.Transaction.OnExecAnswered(); // nothing is staged after an EXEC in flight
 
         if (_drained is not { } drained)
             return;
 
-        // With no buffered input, resume the connection inline. It then starts reading before its reply is sent, so the
-        // client's next request keeps its order relative to those of other clients. With buffered input, resume it on
-        // another thread, so that the apply thread does not parse requests.
+        // With no buffered input, resume the connection inline. The connection is then already reading when the reply
+        // goes out, so the client's next request is not overtaken by later requests of other clients. With buffered
+        // input, resume it on another thread, so that the apply thread does not parse requests.
         if (_socket.Length == 0)
             drained.TrySetResult();
         else if (!drained.Task.IsCompleted)
@@ -237,6 +247,8 @@ internal sealed class RequestPipeline
                 CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
                 ReadOnlyMemory<byte> frame = _parser.WasInline ? args.Frame.ToArray() : input[..length];
                 Command? command = _client.Commands.Lookup(args);
+
+                // Try the fast path for simple commands such as GET and SET, unless requests may have to wait.
                 if (mayHold || !_gate.TryStagePlain(command, args, frame))
                 {
                     if (!TryStage(command, args, frame, _bytesParsed + length))
@@ -256,6 +268,7 @@ internal sealed class RequestPipeline
         return false;
     }
 
+    /// <summary>Whether a request may have to wait: for routing, for an earlier FCALL, or for a pause.</summary>
     private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.LastAnswered || IsAnyPauseActive;
 
     private bool IsAnyPauseActive => _services.ClientPause.Kind != PauseKind.None || _services.Host.ElectionPause.IsActive;
@@ -294,13 +307,15 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>
-    /// Sets the header that names the ACL user of the next requests. Also logs the client out if it was admitted
-    /// without a password only because this node had not yet applied a new password.
+    /// Sets the header that names the ACL user of the next requests. Also logs out a client that got in by mistake: the
+    /// cluster already required a password when the client connected, but this node had not applied that change yet.
     /// </summary>
     private void IdentifyUser()
     {
-        // Build the header before checking any permissions. The header records the revision of the users, and the
-        // checks must see at least that revision.
+        // Build the header before checking any permissions. The header records the ACL revision (a count of the changes
+        // to users), and the checks must see at least that revision. AdmittedAt is when the connection was accepted
+        // without a password. For a client that is not logged in, long.MaxValue has its requests rejected as soon as
+        // any password is required.
         ClientSession session = _client.Session;
         _requests.UserHeader = session.PeerUser is not null ? null
             : _userHeaders.ForClient(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);

@@ -20,7 +20,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a queued command needs a log entry.</summary>
     public bool HasWrite { get; private set; }
 
-    /// <summary>Whether a read-only cluster must refuse a queued command.</summary>
+    /// <summary>Whether a queued command changes keys, so that a read-only cluster must refuse it.</summary>
     public bool ChangesKeys { get; private set; }
 
     /// <summary>Whether CLIENT PAUSE WRITE holds EXEC back.</summary>
@@ -32,7 +32,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a queued command may add data.</summary>
     public bool MayAddData { get; private set; }
 
-    /// <summary>Whether a command is queued that only the client's own node runs.</summary>
+    /// <summary>Whether a queued command runs only on the client's own node, and not on every replica.</summary>
     public bool HasLocal { get; private set; }
 
     /// <summary>Whether the transaction has an idempotency token (RAFT.ONCE).</summary>
@@ -43,7 +43,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a script is queued.</summary>
     public bool HasScript { get; private set; }
 
-    /// <summary>Whether a queued command needs its caller's permissions.</summary>
+    /// <summary>Whether a queued command checks its caller's permissions while it runs, as a script does.</summary>
     public bool NeedsCallerRights { get; private set; }
 
     /// <summary>The user's permissions when the first command was queued.</summary>

@@ -2,7 +2,9 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Scheduled backups, the log archive, and the backup and restore subcommands.</summary>
+/// <summary>
+/// Scheduled backups, the archiving of the Raft log for point-in-time recovery, and the backup and restore subcommands.
+/// </summary>
 internal sealed class BackupsModule : ServerModule, ISubcommandSource
 {
     public IEnumerable<Subcommand> Subcommands => [BackupTool.Subcommand, RestoreTool.Subcommand];

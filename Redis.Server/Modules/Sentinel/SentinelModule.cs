@@ -7,7 +7,7 @@ internal sealed class SentinelModule : ServerModule
 
     public override void AddOptions(ServerOptions options)
     {
-        _ = options.Sentinel;
+        _ = options.Sentinel; // the first access creates the options and adds them to the table
         options.Table.Constraints =
         [
             .. options.Table.Constraints,
@@ -19,16 +19,17 @@ internal sealed class SentinelModule : ServerModule
     public override IModuleService Attach(ClientServices services) => new SentinelService(services);
 }
 
+/// <summary>Gives access to this module's per-node objects, which are created on first use.</summary>
 internal static class SentinelParts
 {
     extension(ServerOptions options)
     {
-        public SentinelOptions Sentinel => options.Parts.Get(static own => new SentinelOptions(own.Table));
+        public SentinelOptions Sentinel => options.Parts.Get(static owner => new SentinelOptions(owner.Table));
     }
 
     extension(ClientServices services)
     {
-        public SentinelView Sentinel => services.Parts.Get(static own =>
-            new SentinelView(own.Host.Consensus, own.Host.Mesh, own.Host.Self, own.Options, own.Channels));
+        public SentinelView Sentinel => services.Parts.Get(static owner =>
+            new SentinelView(owner.Host.Consensus, owner.Host.Mesh, owner.Host.Self, owner.Options, owner.Channels));
     }
 }

@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
-/// Moves Sentinel clients to a new leader. They do not follow MOVED and query the Sentinel again only after a
-/// disconnect, so a node that stops serving them closes their connections.
+/// Moves Sentinel clients to a new leader. Such clients do not follow MOVED. They ask the Sentinel for the master again
+/// only after a disconnect. So a node that can no longer serve them closes their connections.
 /// </summary>
 internal sealed class SentinelService : IModuleService
 {
@@ -41,8 +41,8 @@ internal sealed class SentinelService : IModuleService
     }
 
     /// <summary>
-    /// Closes the connection of a client that got MOVED, unless the cluster is sharded, because cluster clients follow
-    /// MOVED, or followers forward requests.
+    /// Closes the connection of a client that got MOVED. The connection stays open if followers forward requests to the
+    /// leader. It also stays open in a sharded cluster, whose clients do follow MOVED.
     /// </summary>
     private void OnMoved(ClientConnection client)
     {
@@ -51,8 +51,8 @@ internal sealed class SentinelService : IModuleService
     }
 
     /// <summary>
-    /// Disconnects the clients of a deposed leader. Subscribers, operators and connections to the Sentinel port stay
-    /// connected, because they do not depend on the leader.
+    /// Disconnects the clients of a deposed leader. Subscribers, operators (recognized by a RAFT command as their last
+    /// command) and connections to the Sentinel port stay connected, because they do not depend on the leader.
     /// </summary>
     private void DisconnectClients()
     {

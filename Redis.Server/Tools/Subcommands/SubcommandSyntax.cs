@@ -6,7 +6,8 @@ namespace Redis.Server.Tools;
 
 /// <summary>
 /// Declares the arguments of a subcommand, which System.CommandLine parses and describes in <c>--help</c>. Each
-/// declaration returns a value that the handler reads. If an option is repeated, the last value counts.
+/// declaration returns a <see cref="Lazy{T}"/>, which the subcommand's handler reads after parsing. If an option is
+/// repeated, the last value counts.
 /// </summary>
 internal sealed class SubcommandSyntax
 {
@@ -24,7 +25,8 @@ internal sealed class SubcommandSyntax
     /// <exception cref="ConfigurationException">An argument is unknown, missing or invalid.</exception>
     public static int Run(Subcommand subcommand, IReadOnlyList<string> arguments, ToolContext context)
     {
-        // Not a RootCommand, which would add --version and directives, and take its name from the executable.
+        // A RootCommand is not used, because it would add --version and directives, and take its name from the
+        // executable.
         Cli.Command program = new(ProgramName) { new Cli.Help.HelpOption("--help", "-h") };
         Invocation invocation = new(context);
         new SubcommandSyntax(program, invocation).Add(subcommand);
@@ -136,7 +138,7 @@ internal sealed class SubcommandSyntax
             catch (FormatException exception)
             {
                 result.AddError($"'{prefix}{text}': {exception.Message}");
-                break; // what follows an unknown option may be its value, such as a password
+                break; // do not print later arguments: one may be the password of a misspelled option
             }
         }
 
@@ -149,33 +151,35 @@ internal sealed class SubcommandSyntax
     /// </summary>
     private static List<string> Normalize(IReadOnlyList<string> arguments, Invocation invocation)
     {
-        List<string> own = [];
-        List<string> passed = [];
+        List<string> toolArguments = [];
+        List<string> serverArguments = [];
         for (int i = 0; i < arguments.Count; i++)
         {
             string argument = arguments[i];
             bool hasNext = i + 1 < arguments.Count;
             if (invocation.HasValue.GetValueOrDefault(argument) && hasNext)
             {
-                own.AddRange(arguments[++i] is "" ? [argument, ""] : [$"{argument}={arguments[i]}"]);
+                // An option and its value become "option=value". Only an empty value stays a separate argument.
+                toolArguments.AddRange(arguments[++i] is "" ? [argument, ""] : [$"{argument}={arguments[i]}"]);
             }
             else if (argument.Split('=', 2) is [var name, ""] && invocation.HasValue.GetValueOrDefault(name))
             {
-                own.AddRange([name, ""]);
+                // "option=" has an empty value too.
+                toolArguments.AddRange([name, ""]);
             }
             else if (!invocation.PassesThrough || invocation.HasValue.ContainsKey(argument.Split('=')[0]))
             {
-                own.Add(argument);
+                toolArguments.Add(argument);
             }
             else
             {
-                passed.Add(argument);
+                serverArguments.Add(argument);
                 if (hasNext && CommandLine.TakesNextArgument(argument))
-                    passed.Add(arguments[++i]);
+                    serverArguments.Add(arguments[++i]);
             }
         }
 
-        return passed.Count > 0 ? [.. own, "--", .. passed] : own;
+        return serverArguments.Count > 0 ? [.. toolArguments, "--", .. serverArguments] : toolArguments;
     }
 
     private Lazy<IReadOnlyList<T>> AddArgument<T>(
@@ -206,11 +210,14 @@ internal sealed class SubcommandSyntax
         /// <summary>For each declared option, whether it takes a value.</summary>
         public Dictionary<string, bool> HasValue { get; } = new() { ["--help"] = false, ["-h"] = false };
 
+        /// <summary>Whether undeclared arguments are server options (<see cref="ServerArguments"/>).</summary>
         public bool PassesThrough { get; set; }
 
         public Cli.ParseResult? Result { get; set; }
 
-        /// <summary>The message does not repeat the arguments, which may contain a password.</summary>
+        /// <summary>
+        /// Creates a usage error. Its message does not repeat the arguments, which may contain a password.
+        /// </summary>
         public ConfigurationException Invalid(string reason)
         {
             string path = string.Join(' ', Result!.Tokens

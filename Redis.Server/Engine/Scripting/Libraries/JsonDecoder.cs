@@ -11,6 +11,9 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
     private byte* _json;
     private int _length;
     private int _position;
+
+    // The current token: its offset, its value if it is a number, and its error text if it is invalid. The value of a
+    // string token is in _text.
     private int _tokenAt;
     private double _number;
     private string _problem = "";
@@ -39,6 +42,8 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
         ReadOnlySpan<byte> json = LuaArguments.Text(lua, 1, "decode");
         if (json.Length >= 2 && (json[0] == 0 || json[1] == 0))
             throw new LuaErrorException("JSON parser does not support UTF-16 or UTF-32");
+
+        // Count the work against the script's instruction limit.
         machine.Charge(lua, json.Length / 4);
         fixed (byte* start = json)
         {
@@ -83,7 +88,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
                 lua.Push(token == TokenKind.True);
                 break;
             case TokenKind.Null:
-                lua.PushPointer(0);
+                lua.PushPointer(0); // cjson.null is a light userdata with a null pointer
                 break;
             case TokenKind.ObjectBegin:
                 PushObject(lua, depth + 1);
@@ -319,6 +324,8 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
         if (!TryHex(_position + 1, out int code))
             return false;
         int next = _position + 5;
+
+        // A UTF-16 surrogate is valid only as a high surrogate followed by an escaped low surrogate.
         if (code is >= 0xDC00 and <= 0xDFFF)
             return false;
         if (code is >= 0xD800 and <= 0xDBFF)

@@ -3,7 +3,11 @@ using Redis.Server.Engine.Scripting.Lua;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
 
-/// <summary>The cmsgpack library, compatible with Redis's lua-cmsgpack 0.4.0.</summary>
+/// <summary>
+/// The cmsgpack library, compatible with Redis's lua-cmsgpack 0.4.0. The hexadecimal constants are the format bytes of
+/// the MessagePack specification. <c>machine.Charge</c> counts the work against the script's instruction limit, and
+/// <c>lua.TryReserve</c> reserves slots on the Lua stack.
+/// </summary>
 internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxNesting = 16;
@@ -51,13 +55,16 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
                 AppendTable(lua, level);
                 break;
             default:
-                Byte(0xC0);
+                Byte(0xC0); // nil, also for unsupported types and for tables that are nested too deeply
                 break;
         }
     }
 
     private void Byte(int value) => _output.Write([(byte)value]);
 
+    /// <summary>
+    /// Writes a format byte, followed by the low <paramref name="bytes"/> bytes of a value, big-endian.
+    /// </summary>
     private void WriteHeader(int kind, long value, int bytes)
     {
         Span<byte> head = stackalloc byte[9];
@@ -82,6 +89,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private void AppendNumber(double value)
     {
+        // A whole number within the range of long is encoded as an integer.
         if (value >= -9223372036854775808.0 && value < 9223372036854775808.0 && value == Math.Floor(value))
         {
             AppendInteger((long)value);
@@ -136,6 +144,8 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     {
         lua.TryReserve(4);
         LuaArguments.ChargeTable(machine, lua, _output.Length);
+
+        // A table is an array if its keys are exactly 1 to count.
         bool isArray = true;
         double max = 0;
         int count = 0;
@@ -199,6 +209,11 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         return Unpack(lua, "unpack_limit", limit, offset, isAll: limit == 0 && offset == 0);
     }
 
+    /// <summary>
+    /// Decodes values from <paramref name="offset"/> on, and returns the number of Lua results. With
+    /// <paramref name="isAll"/>, the results are all values. Otherwise they are the next offset (-1 at the end of the
+    /// input), followed by at most <paramref name="limit"/> values.
+    /// </summary>
     private int Unpack(LuaThread lua, string function, long limit, long offset, bool isAll)
     {
         ReadOnlySpan<byte> data = LuaArguments.Text(lua, 1, function);
@@ -228,19 +243,19 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         int kind = Take(data, ref position, 1)[0];
         switch (kind)
         {
-            case <= 0x7F:
+            case <= 0x7F: // positive fixint
                 lua.Push((double)kind);
                 break;
-            case >= 0xE0:
+            case >= 0xE0: // negative fixint
                 lua.Push((double)(sbyte)kind);
                 break;
-            case <= 0x8F:
+            case <= 0x8F: // fixmap
                 PushMap(lua, data, ref position, kind & 15, depth);
                 break;
-            case <= 0x9F:
+            case <= 0x9F: // fixarray
                 PushArray(lua, data, ref position, kind & 15, depth);
                 break;
-            case <= 0xBF:
+            case <= 0xBF: // fixstr
                 lua.Push(Take(data, ref position, kind & 31));
                 break;
             case 0xC0:
@@ -255,11 +270,11 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
             case 0xCB:
                 lua.Push(BinaryPrimitives.ReadDoubleBigEndian(Take(data, ref position, 8)));
                 break;
-            case >= 0xCC and <= 0xCF:
+            case >= 0xCC and <= 0xCF: // uint 8 to 64
                 // Lua 5.1's integer type is signed, so a uint64 above 2^63 - 1 becomes negative.
                 lua.Push((double)(long)ReadUnsigned(data, ref position, 1 << (kind - 0xCC)));
                 break;
-            case >= 0xD0 and <= 0xD3:
+            case >= 0xD0 and <= 0xD3: // int 8 to 64; the two shifts extend the sign
                 int bits = 8 << (kind - 0xD0);
                 lua.Push((double)((long)ReadUnsigned(data, ref position, bits / 8) << (64 - bits) >> (64 - bits)));
                 break;
@@ -323,9 +338,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         for (long i = 0; i < count; i++)
         {
             PushNext(lua, data, ref position, depth + 1);
-            bool isKey = lua.TypeOf(-1) != LuaType.Nil
+            bool isValidKey = lua.TypeOf(-1) != LuaType.Nil
                 && !(lua.TypeOf(-1) == LuaType.Number && double.IsNaN(lua.Number(-1)));
-            if (!isKey)
+            if (!isValidKey)
                 throw new LuaErrorException("Bad data format in input.");
             PushNext(lua, data, ref position, depth + 1);
             lua.SetRaw(-3);

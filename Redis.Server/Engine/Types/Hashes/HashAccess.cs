@@ -2,8 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Looks up hashes, taking field expiry into account. A hash whose fields have all expired is absent. A write command
-/// first removes a bounded number of expired fields, and also any expired field among its arguments. Active expiry
-/// removes the rest.
+/// first removes a bounded number of expired fields, and also any expired field among its arguments. The background
+/// expiry cycle removes the rest.
 /// </summary>
 internal static class HashAccess
 {
@@ -18,6 +18,8 @@ internal static class HashAccess
     {
         if (!context.TryRead(key, out hash))
             return false;
+
+        // Expiry is null if no field has an expiry time. Fields that expire before ExpiryCutoff count as expired.
         if (hash?.Expiry != null && hash.CountAt(context.ExpiryCutoff) == 0)
             hash = null;
         return true;
@@ -34,8 +36,9 @@ internal static class HashAccess
         if (hash?.Expiry == null || hash.RemoveExpired(context.ExpiryCutoff, budget, context.Keyspace, key) == 0)
             return true;
 
-        // Handlers assume that none of the command's fields is expired but still stored. Every argument is tried as a
-        // field name: if a value happens to match an expired field, removing that field is harmless.
+        // The budget may have left expired fields behind. Command handlers treat every stored field as live, so remove
+        // the expired fields that this command names. Every argument is tried as a field name: if a value happens to
+        // match an expired field, removing that field is harmless.
         for (int index = 2; index < args.Count && hash.EarliestExpiry < context.ExpiryCutoff; index++)
         {
             if (hash.IsExpired(args[index], context.ExpiryCutoff))

@@ -14,13 +14,18 @@ internal readonly ref struct HashField
     public PackedElement Value { get; }
 }
 
-/// <summary>Enumerates the unexpired fields of a hash in either encoding. Modifying the hash invalidates it.</summary>
+/// <summary>
+/// Enumerates the unexpired fields of a hash that is stored as a listpack or as a hash table. Modifying the hash
+/// invalidates the cursor.
+/// </summary>
 internal ref struct HashCursor
 {
     private readonly ListPack _pack;
     private readonly Dict<byte[]>? _table;
     private readonly ExpiryTable? _expiry;
     private readonly long _now;
+
+    // Positions in the listpack, where fields and values alternate, or indexes in the table.
     private int _next;
     private int _current;
 

@@ -4,7 +4,9 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Redis's quicklist: a doubly linked list of listpacks, filled, split and merged by Redis's rules so that the same
-/// commands produce the same DUMP payload as in Redis. Both ends are O(1), any index is O(nodes).
+/// commands produce the same DUMP payload as in Redis. Both ends are O(1), any index is O(nodes). As in Redis, a very
+/// large element gets a node of its own, which is called "plain". Names such as _quicklistInsert refer to functions in
+/// Redis's quicklist.c.
 /// </summary>
 internal sealed class QuickList : RedisObject
 {
@@ -17,7 +19,8 @@ internal sealed class QuickList : RedisObject
     private int _count;
     private long _packBytes;
 
-    // Whether a node's listpack may still be a slice of the key's record in the RecordArena.
+    // A small list is stored together with its key in one "record", inside a large shared block (RecordArena). This
+    // says whether a node's listpack may still point into that record instead of owning its memory.
     private bool _isInRecord;
 
     /// <summary>Creates an empty list.</summary>
@@ -33,6 +36,7 @@ internal sealed class QuickList : RedisObject
 
     public override int Count => _count;
 
+    // 72 bytes for this object and 56 for each node object, plus the listpacks.
     public override long MemoryBytes => 72 + 56L * NodeCount + _packBytes;
 
     public int NodeCount { get; private set; }
@@ -80,7 +84,7 @@ internal sealed class QuickList : RedisObject
 
     /// <summary>Creates a list from one validated listpack.</summary>
     /// <param name="pack">The elements.</param>
-    /// <param name="tag">The tag that <see cref="Pack"/> returned.</param>
+    /// <param name="tag">The list's <see cref="Fill"/>, as <see cref="Pack"/> encoded it.</param>
     public static QuickList FromPack(ListPack pack, byte tag)
     {
         QuickList list = new(tag + MinFill) { _isInRecord = true };
@@ -88,6 +92,10 @@ internal sealed class QuickList : RedisObject
         return list;
     }
 
+    /// <summary>
+    /// Returns the bytes to store in the key's record, with the fill shifted into one byte (the tag). Returns the
+    /// default unless the list is a single listpack.
+    /// </summary>
     public override PackedValue Pack()
     {
         int tag = _fill - MinFill;
@@ -230,8 +238,9 @@ internal sealed class QuickList : RedisObject
             return;
         }
 
+        // The new element goes into another node, which leaves the old element last in this node.
         Insert(at, text, isAfter: true, options);
-        Remove(new QuickListCursor(node, node.Count - 1, node.Pack.Last)); // the old element
+        Remove(new QuickListCursor(node, node.Count - 1, node.Pack.Last));
     }
 
     /// <summary>Removes an element and returns the next one in the given direction.</summary>
@@ -296,12 +305,14 @@ internal sealed class QuickList : RedisObject
     private void SplitAndInsert(QuickListCursor at, ReadOnlySpan<byte> text, bool isAfter, bool isPlain)
     {
         QuickListNode node = at.Node;
-        int kept = isAfter ? at.Index + 1 : at.Index;
-        QuickListNode other = new(node.Pack.Clone(), isAfter ? node.Count - kept : kept);
+
+        // The first leftCount elements form the left half. The node keeps the half that contains the cursor.
+        int leftCount = isAfter ? at.Index + 1 : at.Index;
+        QuickListNode other = new(node.Pack.Clone(), isAfter ? node.Count - leftCount : leftCount);
         ref ListPack left = ref isAfter ? ref node.Pack : ref other.Pack;
         ref ListPack right = ref isAfter ? ref other.Pack : ref node.Pack;
-        left.RemoveRange(left.Seek(kept), int.MaxValue);
-        right.RemoveRange(right.First, kept);
+        left.RemoveRange(left.Seek(leftCount), int.MaxValue);
+        right.RemoveRange(right.First, leftCount);
         OnNodeResized(node, -other.Count);
         if (isPlain)
         {
@@ -333,8 +344,8 @@ internal sealed class QuickList : RedisObject
     }
 
     /// <summary>
-    /// Merges <paramref name="second"/> into <paramref name="first"/> if the result fits. The unlinked node keeps its
-    /// own links.
+    /// Merges <paramref name="second"/> into <paramref name="first"/> if the result fits. <paramref name="second"/> is
+    /// unlinked, but its Previous and Next stay set, which <see cref="MergeAround"/> relies on.
     /// </summary>
     private bool TryMerge(QuickListNode? first, QuickListNode? second)
     {

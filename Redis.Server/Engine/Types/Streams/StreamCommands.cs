@@ -1,6 +1,8 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Streams without groups: https://redis.io/docs/latest/commands/?group=stream</summary>
+/// <summary>
+/// The stream commands that do not involve consumer groups: https://redis.io/docs/latest/commands/?group=stream
+/// </summary>
 internal static class StreamCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -32,6 +34,10 @@ internal static class StreamCommands
 
     private static void XRevRange(CommandContext context, CommandArgs args) => Range(context, args, start: 3, end: 2);
 
+    /// <summary>
+    /// Implements XRANGE and XREVRANGE. <paramref name="start"/> and <paramref name="end"/> are the argument positions
+    /// of the lower and the upper id. XREVRANGE gives the upper id first.
+    /// </summary>
     private static void Range(CommandContext context, CommandArgs args, int start, int end)
     {
         if (!StreamArguments.TryStart(context, args[start], out StreamId from)

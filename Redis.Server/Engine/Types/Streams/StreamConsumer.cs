@@ -22,7 +22,7 @@ internal sealed class StreamConsumer : INamed
     /// <summary>The time of the consumer's last attempt to read or claim, in milliseconds.</summary>
     public long SeenTime { get; set; }
 
-    /// <summary>The time of the consumer's last successful read or claim, or -1.</summary>
+    /// <summary>The time of the consumer's last successful read or claim; -1 if there was none.</summary>
     public long ActiveTime { get; set; } = -1;
 
     /// <summary>The number of entries delivered to the consumer and not acknowledged.</summary>
@@ -39,7 +39,9 @@ internal sealed class StreamConsumer : INamed
     /// <summary>The ids of the consumer's pending entries. The group stores their delivery times and counts.</summary>
     public IdTable<Nothing> Pending { get; }
 
-    /// <summary>Returns an independent copy-on-write copy.</summary>
+    /// <summary>
+    /// Returns a copy that shares the table of pending ids with this consumer until either changes it.
+    /// </summary>
     public StreamConsumer Share(MemoryCounter memory)
     {
         memory.Bytes += MemoryBytes;

@@ -1,11 +1,14 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Delivers the entries of one stream to a consumer of a group (XREADGROUP).</summary>
+/// <summary>
+/// Delivers the entries of one stream to a consumer of a group (XREADGROUP). Each change is also reported to
+/// <c>context.Effects</c>, which records it for Redis replicas and slot migration.
+/// </summary>
 internal static class StreamDelivery
 {
     /// <summary>
-    /// Replies with the key, the claimed entries (CLAIM) and the entries new to the group. Returns false without
-    /// replying if there are none.
+    /// Replies with the key and its entries: first the idle pending entries that the CLAIM option takes over, then the
+    /// entries that the group has not received yet. Returns false without replying if there are no such entries.
     /// </summary>
     public static bool TryDeliver(
         CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
@@ -17,6 +20,8 @@ internal static class StreamDelivery
         if (!hasNew && claimed.Count == 0)
             return false;
         StreamReadCommands.BeginKey(context.Reply, key);
+
+        // The array's length is not known yet; EndDeferred fills it in.
         int headerOffset = context.Reply.BeginDeferred();
         int count = claimed.Count;
         foreach (StreamId id in claimed)
@@ -53,8 +58,8 @@ internal static class StreamDelivery
     }
 
     /// <summary>
-    /// Returns at most <paramref name="maxCount"/> pending entries that have been idle long enough, in claim order.
-    /// Deleted entries are skipped.
+    /// Returns at most <paramref name="maxCount"/> pending entries that have been idle long enough, in the order in
+    /// which they can be claimed: released entries first, then the longest idle. Deleted entries are skipped.
     /// </summary>
     public static List<StreamId> FindClaimable(
         CommandContext context, StreamValue stream, StreamGroup group, long minIdle, long maxCount)
@@ -114,8 +119,8 @@ internal static class StreamDelivery
     }
 
     /// <summary>
-    /// Replies with the key and the consumer's pending entries after an id, which counts as another delivery. For a
-    /// deleted entry only the id is returned.
+    /// Replies with the key and the consumer's pending entries after an id. Each entry counts as delivered once more.
+    /// For a deleted entry only the id is returned.
     /// </summary>
     public static void ReplyHistory(
         CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,

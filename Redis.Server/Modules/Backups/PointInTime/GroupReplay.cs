@@ -4,16 +4,19 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The state of a group at a recovery target.</summary>
+/// <summary>The state of one Raft group at the target of a point-in-time restore.</summary>
 /// <param name="GroupId">The group's full id.</param>
 /// <param name="Path">The RDB file.</param>
 /// <param name="Time">The latest timestamp at which the group had this state.</param>
 /// <param name="Topology">The groups that shared the slots; null if this group was alone.</param>
 internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITopology? Topology);
 
-/// <summary>Computes one group's state at a recovery target, from the newest snapshot before it and the log.</summary>
+/// <summary>
+/// Computes one Raft group's state at the target of a point-in-time restore, which is a time or a log index. It loads
+/// the newest snapshot before the target, and replays the log from there.
+/// </summary>
 /// <param name="history">The snapshots and entries.</param>
-/// <param name="group">The group's short id.</param>
+/// <param name="group">The first 8 characters of the group's id.</param>
 /// <param name="target">The moment to restore.</param>
 /// <param name="context">Receives the progress.</param>
 /// <param name="stop">Cancels the replay.</param>
@@ -21,7 +24,8 @@ internal sealed class GroupReplay(
     History history, string group, RecoveryTarget target, ToolContext context, CancellationToken stop)
 {
     /// <summary>
-    /// How far to search, by entry timestamps, for the next entry that a script before the target depends on.
+    /// <see cref="AppendScriptAnswers"/> stops searching when the log has gone on for this long, by its timestamps,
+    /// without an entry that a replayed script needs.
     /// </summary>
     private const long AnswerWindowMilliseconds = 10_000;
 
@@ -50,6 +54,7 @@ internal sealed class GroupReplay(
             }
         }
 
+        // If the target is an index, the state lasted until just before the next entry, if there is one.
         long time = !target.IsIndex ? target.MaxTime : hasMore ? entries.Current.Time - 1 : last.Time;
         if (hasMore)
             AppendScriptAnswers(node, entries, last);
@@ -62,9 +67,9 @@ internal sealed class GroupReplay(
     }
 
     /// <summary>
-    /// A script's outcome can depend on entries that follow it: the leader's replies to its node-local commands, and
-    /// SCRIPT KILL. For scripts before the target, these entries are appended even though they lie after the target, so
-    /// that each script does what it did originally.
+    /// A script's outcome can depend on entries that follow it: the leader logs its replies to commands whose result
+    /// differs between nodes, and its decision on SCRIPT KILL. For scripts before the target, these entries are
+    /// appended even though they lie after the target, so that each script does what it did originally.
     /// </summary>
     private static void AppendScriptAnswers(ReplayNode node, IEnumerator<LogEntry> later, LogPoint last)
     {
@@ -84,8 +89,8 @@ internal sealed class GroupReplay(
     }
 
     /// <summary>
-    /// Copies the newest intact snapshot after which, judging by the file names, the log reaches the target without a
-    /// gap.
+    /// Copies the newest intact snapshot before the target to <paramref name="path"/>. Throws if the log files, judging
+    /// by their names, do not lead from that snapshot to the target without a gap.
     /// </summary>
     private (string Name, string GroupId, LogPoint Last) FetchBase(string path)
     {
@@ -95,6 +100,7 @@ internal sealed class GroupReplay(
             if (!IsComplete(end?.Last ?? found.Index, end?.To ?? found.Time, end))
                 throw Unreachable(end?.Last ?? found.Index, end?.To ?? found.Time, []);
 
+            // There is no file to copy if the replay starts from the empty state before the first entry.
             if (found.CopyTo is null)
                 return (found.Name, history.ReadGroupId(group), default);
 
@@ -117,9 +123,10 @@ internal sealed class GroupReplay(
     }
 
     /// <summary>
-    /// Whether a log that ends with this entry has everything up to the target. An archive must reach the target,
-    /// because later entries may not have been uploaded. A node's log may end before a target time, because an idle
-    /// group appends nothing.
+    /// Whether a log that ends with this entry has everything up to the target. An archived log must reach the target,
+    /// because later entries may exist that have not been uploaded yet. A log from a node's data directory may end
+    /// before a target time, because an idle group appends nothing. That is accepted only if no other file has later
+    /// entries.
     /// </summary>
     private bool IsComplete(long index, long time, LogRange? end) =>
         target.IsReachedBy(index, time) || (!target.IsIndex && end is { IsNodeLog: true } && end.Last == index

@@ -3,8 +3,9 @@ using Raft.Core;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// RAFT.BACKUP and RAFT.RESTORE: the logged commands with which the tools, the backup schedule and the log archiver
-/// change the replicated state.
+/// The internal commands RAFT.BACKUP and RAFT.RESTORE, which go through the Raft log. The backup and restore tools, the
+/// backup schedule and the log archiver (which copies the log for point-in-time recovery) send them to change the
+/// replicated state.
 /// </summary>
 internal static class BackupCommands
 {
@@ -21,8 +22,12 @@ internal static class BackupCommands
     ];
 
     /// <summary>
-    /// BEGIN node interval: acquires or renews the lease for a scheduled backup, and replies 1 on success. DONE:
-    /// records a completed backup. ARCHIVED|GAP term index time: advances the archive's checkpoint.
+    /// Implements RAFT.BACKUP.
+    /// <para>BEGIN node interval: acquires or renews the lease that lets one node take the scheduled backup. Replies 1
+    /// on success, otherwise 0. The interval between backups is in milliseconds.</para>
+    /// <para>DONE: records a completed backup.</para>
+    /// <para>ARCHIVED term index time: records that the log has been archived up to that entry.</para>
+    /// <para>GAP term index time: like ARCHIVED, but the archive lacks some earlier entries.</para>
     /// </summary>
     private static void Backup(CommandContext context, CommandArgs args)
     {
@@ -54,8 +59,13 @@ internal static class BackupCommands
     }
 
     /// <summary>
-    /// BEGIN [REPLACE] replies with the restore's id. PIECE id offset bytes replies 1 if the sender should slow down.
-    /// CHECK id waits for the loading, END id switches to the new data, and ABORT cancels.
+    /// Implements RAFT.RESTORE, which uploads an RDB file in pieces and then switches to its data.
+    /// <para>BEGIN [REPLACE]: replies with the restore's id. REPLACE allows existing keys to be deleted.</para>
+    /// <para>PIECE id offset bytes: adds a piece of the file. Replies 1 if the sender should slow down, otherwise
+    /// 0.</para>
+    /// <para>CHECK id: waits until the file is loaded.</para>
+    /// <para>END id: switches to the new data.</para>
+    /// <para>ABORT: cancels the restore.</para>
     /// </summary>
     private static void Restore(CommandContext context, CommandArgs args)
     {
@@ -105,7 +115,9 @@ internal static class BackupCommands
             context.Reply.Error(error);
     }
 
-    /// <summary>Sanitizes a node's name for the space-separated snapshot field.</summary>
+    /// <summary>
+    /// Truncates a node's name and replaces its spaces, because snapshots store it in a space-separated field.
+    /// </summary>
     private static string NameOf(ReadOnlySpan<byte> name) =>
         System.Text.Encoding.Latin1.GetString(name[..Math.Min(name.Length, 64)]).Replace(' ', '_');
 }

@@ -4,8 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Converts a snapshot to the RDB format of Redis 7.4 and later, which encodes field expiries in the hashes themselves.
-/// For redis-cli --rdb.
+/// Converts a snapshot to the RDB format of Redis 7.4 and later, for redis-cli --rdb. That format stores the expiry
+/// times of hash fields inside each hash, whereas a snapshot has them in auxiliary fields. The converter acts as the
+/// RDB reader's key loader, and writes each key out again instead of storing it.
 /// </summary>
 internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunkSink
 {
@@ -27,12 +28,14 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunkSink
     public static void Send(Stream snapshot, Action<ReadOnlyMemory<byte>> send, CancellationToken stop)
     {
         snapshot.Position = 0;
-        RdbReader start = new(snapshot, new DataOptions());
-        start.ReadPreamble();
-        FieldExpiryRdbConverter copy = new(send);
-        RdbFile.WriteHeader(copy._output, start.Extras);
+
+        // The first pass reads only the fields before the first key, to copy them into the header.
+        RdbReader headerReader = new(snapshot, new DataOptions());
+        headerReader.ReadPreamble();
+        FieldExpiryRdbConverter converter = new(send);
+        RdbFile.WriteHeader(converter._output, headerReader.Extras);
         snapshot.Position = 0;
-        new RdbReader(snapshot, new DataOptions()) { Loader = () => copy, KeepsKeys = false }
+        new RdbReader(snapshot, new DataOptions()) { Loader = () => converter, KeepsKeys = false }
             .Load(new Databases(), stop);
     }
 
@@ -48,6 +51,7 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunkSink
         if (keyspace.Number != _database)
             RdbFile.WriteDatabase(_output, _database = keyspace.Number);
 
+        // Auxiliary fields before the key preserve what the RDB encodings of streams and sets do not record.
         if (value.Object is StreamValue stream)
             ConsumerActiveTimes.Write(stream, _output);
 

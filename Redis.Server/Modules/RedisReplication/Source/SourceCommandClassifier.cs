@@ -21,11 +21,17 @@ internal enum SourceCommandKind
     /// <summary>A keepalive, or a timestamp annotation in an append-only file.</summary>
     Ignored,
 
-    /// <summary>A command of a newer server that must be rewritten (<see cref="NewerCommandRewriter"/>).</summary>
+    /// <summary>
+    /// A command of a newer Redis version, which must be rewritten into a form that this server supports
+    /// (<see cref="NewerCommandRewriter"/>).
+    /// </summary>
     Newer,
 }
 
-/// <summary>Classifies the commands of a replication stream.</summary>
+/// <summary>
+/// Classifies the commands received from the "source": an upstream Redis that this server replicates, or an append-only
+/// file that it imports.
+/// </summary>
 internal static class SourceCommandClassifier
 {
     public static SourceCommandKind Classify(CommandArgs args) =>
@@ -49,6 +55,7 @@ internal static class SourceCommandClassifier
             return $"the source ran '{name}', which this server does not have in that form";
         }
 
+        // Once all members support SourceBypassesLimits, the source may use more databases than are configured here.
         return database < context.Options.Databases || context.Version >= GroupVersion.SourceBypassesLimits
             ? null
             : $"the source uses database {database}, and this server has {context.Options.Databases} databases: "
