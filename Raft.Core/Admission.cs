@@ -23,7 +23,9 @@ internal sealed class Admission(RaftState state, LeadershipTransfer transfer)
     }
 
     /// <summary>
-    /// A membership change is exempt from backpressure, because it may remove the member that causes the backlog.
+    /// Checks only that this server leads and is not transferring leadership. Ordinary proposals start with the same
+    /// checks. A membership change is exempt from the size limits, because it may remove the member that causes the
+    /// backlog.
     /// </summary>
     public ProposeResult CheckMembershipChange()
     {

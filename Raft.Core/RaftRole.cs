@@ -54,8 +54,8 @@ public enum ProposeResult
     InvalidChange,
 
     /// <summary>
-    /// There is not enough free disk space; nothing was appended. Only hosts return this, since
-    /// <see cref="RaftServer"/> has no access to the disk.
+    /// There is not enough free disk space; nothing was appended. <see cref="RaftServer"/> has no access to the disk,
+    /// so only the program that hosts it returns this value.
     /// </summary>
     NoRoom,
 

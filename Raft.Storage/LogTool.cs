@@ -11,7 +11,9 @@ public static class LogTool
 
     private static readonly PosixDisk Disk = new();
 
-    /// <summary>Prints the header and every record of one file, and where the records end.</summary>
+    /// <summary>
+    /// Prints the header and every record of one segment (a file of the log), and the offset at which the records end.
+    /// </summary>
     /// <returns>Whether the header could be read.</returns>
     public static bool Show(string file, TextWriter output) => Show(file, output, static _ => "", isSearch: false);
 
@@ -19,7 +21,10 @@ public static class LogTool
     /// <param name="file">A segment of the log.</param>
     /// <param name="output">Receives the human-readable listing.</param>
     /// <param name="describe">Describes an application entry in one line, or returns null to omit it.</param>
-    /// <param name="isSearch">Whether to omit Raft's own records, except truncations and resets.</param>
+    /// <param name="isSearch">
+    /// True to list only the entries that <paramref name="describe"/> selects, and the records that truncate or reset
+    /// the log. False to list all of Raft's own records too.
+    /// </param>
     [Experimental(LowLevelApi.Id)]
     public static bool Show(string file, TextWriter output, Func<ReadOnlySpan<byte>, string?> describe, bool isSearch)
     {
@@ -68,7 +73,7 @@ public static class LogTool
         }
     }
 
-    /// <summary>The segments of all logs in a directory, each log's in order.</summary>
+    /// <summary>The file names of all log segments in a directory, sorted by log name and sequence number.</summary>
     [Experimental(LowLevelApi.Id)]
     public static IEnumerable<string> SegmentsIn(string directory) => Disk.List(directory)
         .Where(name => name.Length > SequenceLength && SegmentFile.TryParseName(name[..^SequenceLength], name, out _))
@@ -114,7 +119,7 @@ public static class LogTool
     }
 
     /// <summary>Reads a metadata file, and repairs nothing.</summary>
-    /// <returns>The metadata, and whether both copies in the file are intact and agree.</returns>
+    /// <returns>The metadata, and whether the two redundant copies in the file are intact and agree.</returns>
     /// <exception cref="StorageException">Both copies are damaged, or of a newer format.</exception>
     [Experimental(LowLevelApi.Id)]
     public static (Metadata Current, bool IsWhole) ReadMetadata(string path) => MetadataFile.Inspect(Disk, path);
@@ -137,10 +142,12 @@ public static class LogTool
         byte[] payload = [];
         for (; reader.TryRead(offset, out LogRecord record); offset += record.Size)
         {
+            // The description to print after the record's columns; null omits the record.
             string? text = !isSearch || record.Kind is RecordKind.Truncate or RecordKind.Reset ? "" : null;
             if (record.Kind == RecordKind.Application)
             {
                 ReadOnlySpan<byte> bytes = reader.Payload(record);
+                // A payload that exceeds the reader's buffer is truncated, so read it from the file instead.
                 if (bytes.Length < record.PayloadLength)
                 {
                     payload = payload.Length < record.PayloadLength ? new byte[record.PayloadLength] : payload;

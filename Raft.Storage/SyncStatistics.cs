@@ -1,13 +1,15 @@
 namespace Raft.Storage;
 
-/// <summary>The count and duration of the log's syncs. Written by the syncer, readable from any thread.</summary>
+/// <summary>
+/// The count and duration of the log's fsyncs. Written by the thread that syncs the log, and readable from any thread.
+/// </summary>
 public sealed class SyncStatistics
 {
     private long _count;
     private long _totalTicks;
     private long _maxTicks;
     private long _lastTicks;
-    private long _running;
+    private long _running; // the timestamp at which the current write and sync began; 0 if there is none
 
     /// <summary>Number of syncs of the log file.</summary>
     public long FsyncCount => Volatile.Read(ref _count);
@@ -38,7 +40,9 @@ public sealed class SyncStatistics
         }
     }
 
-    /// <summary>Called with the duration of each sync, on the syncer's thread. It must be fast and not throw.</summary>
+    /// <summary>
+    /// Called with the duration of each sync, on the thread that syncs. It must be fast and not throw.
+    /// </summary>
     public Action<TimeSpan>? Measured { get; set; }
 
     /// <summary>Resets the statistics (CONFIG RESETSTAT).</summary>

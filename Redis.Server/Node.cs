@@ -23,8 +23,11 @@ internal sealed class Node : INode
     private readonly CertificateExpiryMonitor _certificates;
     private readonly Listener _listener;
     private readonly ClientMaintenance _clientMaintenance;
+    // As of the previous Raft state change: whether this node was the leader, and whether it knew of any leader.
     private bool _wasLeader;
     private bool _knewLeader;
+
+    // Whether the requested shutdown stops the node without first transferring its leadership.
     private volatile bool _skipsTransfer;
     private readonly MetricRegistry _metrics;
     private readonly IModuleService[] _modules;
@@ -44,12 +47,14 @@ internal sealed class Node : INode
         TransportDialer dial = (address, cancellation) =>
             tls.DialAsync(address, options.Raft.ConnectionTimeout, options.PeersUseTls, cancellation);
         _host = new RaftHost(options, context, users, dial, loggers);
+        // As in Redis, each log line shows the node's role: M for master, S for replica.
         _host.Consensus.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
         _logger = loggers.CreateLogger<Node>();
         if (users is { UsesFile: true, AllowsAnonymous: true } && options.Security.RequirePass.Length > 0)
         {
             _logger.LogWarning(
-                "requirepass has no effect beside aclfile {File}, where the default user has no password", options.Security.AclFile);
+                "requirepass has no effect beside aclfile {File}, where the default user has no password",
+                options.Security.AclFile);
         }
 
         _access = new AccessComparison(_host.Consensus, _host.Admission, _host.Self, _host.NodeClient, users,
@@ -76,6 +81,7 @@ internal sealed class Node : INode
             Logger = loggers.CreateLogger<ClientServices>(),
             RequestShutdown = RequestShutdown,
         };
+        // Let scripts call commands that describe this node, such as INFO.
         context.Scripts.NodeLocalHandlers = command => (command as LocalCommand)?.InScript is { } answer
             ? (args, reply) => answer(services, args, reply) : null;
         users.Deleted += user => _host.ApplyLoop.Post(() => DisconnectClientsOf(user, services));
@@ -100,7 +106,7 @@ internal sealed class Node : INode
         }
     }
 
-    /// <summary>All rows of the command table.</summary>
+    /// <summary>All commands that clients can call: replicated, node-local, and those of the modules.</summary>
     public static IEnumerable<Command> Commands =>
         [.. ReplicatedCommands.Rows, .. LocalRows, .. ModuleList.All.SelectMany(module => module.Commands)];
 
@@ -109,10 +115,12 @@ internal sealed class Node : INode
     /// <summary>The replicated state.</summary>
     public CommandContext Context { get; }
 
+    /// <summary>Completes when a shutdown is requested or the Raft host has ended.</summary>
     public Task Ended => EndedAsync();
 
     public Task Loaded => _host.Startup.Loaded;
 
+    /// <summary>The commands that the client's node handles itself.</summary>
     private static IEnumerable<Command> LocalRows =>
     [
         .. ConnectionCommands.Rows, .. ClientCommands.Rows, .. SubscribeCommands.Rows, .. MonitorCommands.Rows,
@@ -126,9 +134,9 @@ internal sealed class Node : INode
     ];
 
     /// <summary>
-    /// Disconnects a user's subscribers whose channels are no longer permitted, because messages are not checked
-    /// individually. Also disconnects subscribers and monitors that this node admitted without a password because it
-    /// had not yet applied the entry that set the password.
+    /// Called when an ACL user has changed. Disconnects the user's subscribers whose channels are no longer permitted,
+    /// because messages are not checked individually. It also covers a race: a password is set, and this node admits a
+    /// subscriber or monitor without a password before it has applied that change. Such a client is disconnected too.
     /// </summary>
     private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {
@@ -144,7 +152,8 @@ internal sealed class Node : INode
     }
 
     /// <summary>
-    /// Disconnects the clients of a deleted user, each after its reply, because a user can delete itself.
+    /// Disconnects the clients of a deleted user. Each client first gets its pending reply, because it may have sent
+    /// the ACL DELUSER itself.
     /// </summary>
     private static void DisconnectClientsOf(AclUser user, ClientServices services)
     {
@@ -175,8 +184,8 @@ internal sealed class Node : INode
     {
         State state = State.New(options);
 
-        // A script gets the replies to INFO and the like from the log. This error reply is used only if the log has not
-        // recorded a reply.
+        // When a script calls a node-local command such as INFO, the reply is recorded in the log, and a replay uses
+        // the recorded reply. The error below is used only if the log has no such record.
         state.Context.Scripts.NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
             ? static (_, reply) => reply.Error("ERR the node is being recovered") : null;
         return (new RaftHost(options, state.Context, state.Users,
@@ -187,6 +196,7 @@ internal sealed class Node : INode
     {
         _host.Open();
         _host.Membership.Prepare();
+        // The constructor caps maxclients by the limit of open files.
         _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
         _listener.Start();
         _host.Membership.Start();
@@ -224,7 +234,8 @@ internal sealed class Node : INode
     }
 
     /// <summary>
-    /// Observes the keyspace only while notify-keyspace-events is set, so that it costs nothing otherwise.
+    /// Keeps keyspace notifications in line with notify-keyspace-events. Their observer is registered only while the
+    /// option is set, so that they cost nothing otherwise.
     /// </summary>
     private static void NotifyAsConfigured(CommandContext context, ServerOptions options)
     {
@@ -245,9 +256,9 @@ internal sealed class Node : INode
     }
 
     /// <summary>
-    /// Disconnects clients that were told a role which no longer holds, and invalidates client-side caches when the
-    /// leader is lost, because this node may then miss writes. Runs under the consensus lock, so this work is queued
-    /// before any entry of the next leader.
+    /// When this node gains or loses leadership, disconnects the clients to which it has reported its old role (master
+    /// or replica). When it loses track of the leader, it may miss writes, so it invalidates all client-side caches.
+    /// This method runs under the consensus lock, so both actions are queued before any entry of the next leader.
     /// </summary>
     private void OnLeaderChanged(ClientServices services, in RaftChange change)
     {
@@ -274,9 +285,10 @@ internal sealed class Node : INode
             UserDirectory users = new(table, options.Security);
             ConfiguredUsers.Load(users, options);
             UserEntries userEntries = new(users);
-            CommandTable logged =
+            // Log entries can also contain internal commands, which clients cannot call.
+            CommandTable logCommands =
                 new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]);
-            CommandContext context = EngineState.Create(logged, users.Replicated, state =>
+            CommandContext context = EngineState.Create(logCommands, users.Replicated, state =>
             {
                 state.Version = GroupVersion.Oldest;
                 state.SnapshotParts.Add(state.Replacement);

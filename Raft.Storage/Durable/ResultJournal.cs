@@ -4,13 +4,14 @@ using System.Buffers.Binary;
 namespace Raft.Storage;
 
 /// <summary>
-/// A file with the results of the entries since the latest snapshot that carry an idempotency token. Used only on the
-/// apply loop.
+/// A file that stores the results of log entries with an idempotency token (a client's id for a request, by which
+/// retries are detected). It covers the entries since the latest snapshot. Used only on the apply loop.
 /// </summary>
 /// <remarks>
-/// A restart does not apply the entries that a <see cref="IDurableStateMachine{TResult}"/> already holds, so it cannot
-/// compute their results again. Without them, this node would apply a client's retry a second time, while the other
-/// nodes skip it as a duplicate. The journal is therefore synced before the state machine commits.
+/// An <see cref="IDurableStateMachine{TResult}"/> persists its own state, so after a restart the node does not apply
+/// the persisted entries again, and cannot recompute their results. Without those results, this node would apply a
+/// client's retry a second time, while the other nodes skip it as a duplicate. The journal is therefore synced before
+/// the state machine persists its state.
 /// <para>
 /// A record is little-endian: the CRC-32C of the rest (4 bytes), the entry's index (8), the result's length (4; -1 if
 /// the entry was refused), and the result. Reading ends at the first damaged record, which a crash has torn.
@@ -67,11 +68,11 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         Encode(index, result);
     }
 
-    /// <summary>Makes all results durable, and drops those that a snapshot holds.</summary>
+    /// <summary>Makes all results durable, and drops the results that the latest snapshot already contains.</summary>
     /// <param name="snapshotIndex">The last entry of the latest snapshot on disk.</param>
     public void Sync(long snapshotIndex)
     {
-        // The first write after a start also replaces the file, so that no record follows a torn one.
+        // The first sync after a start also rewrites the file, so that no record is appended after a torn one.
         if (_file is null || snapshotIndex > _compactedThrough)
         {
             Rewrite(snapshotIndex);

@@ -13,8 +13,8 @@ public static class RaftServiceCollectionExtensions
     /// <summary>
     /// Adds a node: <c>services.AddRaftNode&lt;Counter, long&gt;().BindConfiguration("Raft")</c>. The container
     /// provides it as <see cref="IRaftNode{TResult}"/>, and its state machine by its own type; both are singletons.
-    /// Calls wait until the host starts. Other hosted services can use the node while they start and stop, in whichever
-    /// order they were registered.
+    /// Calls on the node wait until the host starts. Other hosted services can use the node during their own start and
+    /// stop, regardless of the order of registration.
     /// </summary>
     /// <typeparam name="TStateMachine">The state machine. The container creates it, unless it is already
     /// registered.</typeparam>

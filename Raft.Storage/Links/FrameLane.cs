@@ -3,7 +3,10 @@ using System.Threading.Channels;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>A separate connection for large frames. It sends their payloads without copying them.</summary>
+/// <summary>
+/// A second connection to a peer for large frames, which would delay the heartbeats on the main connection. It sends
+/// their payloads without copying them. If the connection ends, its queued frames are lost.
+/// </summary>
 internal sealed class FrameLane : IFrameLane
 {
     // The sending thread yields after each piece, so that it also serves other connections.
@@ -20,6 +23,7 @@ internal sealed class FrameLane : IFrameLane
 
     public void Send(byte[] head, ReadOnlyMemory<byte> payload, byte[] tail)
     {
+        // The payload lies in pooled, reference-counted memory. Hold a reference until it is sent or dropped.
         PayloadBlock.Retain(payload);
         if (!_queue.Writer.TryWrite(new QueuedFrame(head, payload, tail)))
             PayloadBlock.Release(payload);

@@ -3,7 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Reconnects to a node whenever the connection fails or ends, until it is stopped or this node has been removed.
+/// Reconnects to a peer whenever the connection fails or ends. The loop ends when it is cancelled, or when this node
+/// has been removed from the cluster.
 /// </summary>
 internal sealed class ReconnectLoop(int nodeId, ILogger logger)
 {
@@ -46,7 +47,7 @@ internal sealed class ReconnectLoop(int nodeId, ILogger logger)
         }
     }
 
-    /// <summary>Lets the reasons of earlier failures be logged again.</summary>
+    /// <summary>Each failure reason is logged once per outage. A successful connection ends the outage.</summary>
     public void OnConnected() => _loggedFailures.Clear();
 
     private void LogOnce(Exception exception)

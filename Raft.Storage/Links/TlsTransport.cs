@@ -56,7 +56,11 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
             base.Close();
     }
 
-    /// <summary>Returns true if close_notify is being sent, after which the socket is shut down or closed.</summary>
+    /// <summary>
+    /// Starts sending close_notify if possible. Returns true if a close_notify is in flight, from this call or an
+    /// earlier one; <see cref="NotifyAsync"/> then shuts down or closes the socket. On false, the caller must do so
+    /// itself.
+    /// </summary>
     private bool TryNotify(bool thenClose)
     {
         lock (_lock)

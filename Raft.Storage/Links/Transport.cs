@@ -26,8 +26,8 @@ public abstract class Transport : IDuplexPipe, ISendTarget
     public abstract PipeWriter Output { get; }
 
     /// <summary>
-    /// Reads <see cref="Input"/> for parsers that need contiguous bytes. The successive protocols of a connection share
-    /// it, so bytes that arrive together with a handshake are not lost.
+    /// Reads <see cref="Input"/> for parsers that need contiguous bytes. When a connection switches protocols after a
+    /// handshake, both parsers use this same reader, so bytes that arrive together with the handshake are not lost.
     /// </summary>
     public TransportReader Reader => field ??= new TransportReader(this);
 
@@ -89,7 +89,7 @@ public abstract class Transport : IDuplexPipe, ISendTarget
     internal static Transport ForSocket(Socket socket) =>
         SocketLoop.IsEnabled ? SocketLoop.Register(socket) : new SocketTransport(socket);
 
-    /// <summary>The next read of <see cref="Reader"/>.</summary>
+    /// <summary>Reads from <see cref="Input"/> on behalf of <see cref="Reader"/>.</summary>
     internal virtual ValueTask<ReadResult> ReadAsync() => Input.ReadAsync();
 
     /// <summary>Called when <see cref="Reader"/> no longer uses the pipe or its memory.</summary>

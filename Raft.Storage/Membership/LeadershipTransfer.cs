@@ -9,24 +9,27 @@ internal sealed class LeadershipTransfer(MembershipContext context)
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
-    /// <inheritdoc cref="ClusterMembership.TransferLeadershipAsync"/>
+    /// <summary>
+    /// Transfers leadership to <paramref name="target"/>, or to the most up-to-date voter if it is 0. Returns null once
+    /// the successor leads; otherwise the reason for the failure.
+    /// </summary>
     public Task<string?> TransferAsync(int target)
     {
-        string? objection = context.Read(
+        string? refusal = context.Read(
             server => server.Role != RaftRole.Leader ? "not leader"
                 : target != 0 && server.Configuration.Find(target) is not { IsVoter: true } ? "invalid node id"
                 : server.Status().IsTransferring ? "transfer already in progress"
                 : target == server.NodeId ? "invalid node id"
                 : null,
             "not leader");
-        return objection is null ? RunAsync(target) : Task.FromResult<string?>(objection);
+        return refusal is null ? RunAsync(target) : Task.FromResult<string?>(refusal);
     }
 
-    /// <inheritdoc cref="ClusterMembership.ResignAsync"/>
+    /// <summary>Before a shutdown, transfers leadership if this node leads and another voter is reachable.</summary>
     public async Task ResignAsync(TimeSpan timeout)
     {
-        // Stop waiting for a successor that disconnects, and try the next. When a whole cluster shuts down, all
-        // successors disconnect, and the loop ends before the timeout.
+        // If the chosen successor disconnects, try another one. When a whole cluster shuts down, no successor remains,
+        // and the loop ends before the timeout.
         long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
         while (BestSuccessor() is > 0 and int successor)
         {
@@ -86,6 +89,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
             .MaxBy(peer => peer.Match)?.Id ?? 0,
         0);
 
+    /// <summary>Whether Raft has abandoned the transfer, so that this node remains the leader.</summary>
     private bool WasAborted() =>
         context.Read(static server => server.Role == RaftRole.Leader && !server.Status().IsTransferring, false);
 }

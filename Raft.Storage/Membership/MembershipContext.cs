@@ -28,7 +28,7 @@ internal sealed class MembershipContext(
 
     public PeerMesh Mesh => mesh;
 
-    /// <inheritdoc cref="ClusterMembership.Instance"/>
+    /// <summary>A random id of this run of the node. It tells two nodes apart before they have node ids.</summary>
     public string Instance { get; } = Convert.ToHexStringLower(Platform.RandomBytes(16));
 
     /// <summary>Empty outside a cluster.</summary>
@@ -58,7 +58,9 @@ internal sealed class MembershipContext(
         return source;
     }
 
-    /// <inheritdoc cref="RaftReplica.Read{T}(Func{RaftServer, T}, T)"/>
+    /// <summary>
+    /// Reads Raft's state under its lock. Returns <paramref name="otherwise"/> while Raft is not running.
+    /// </summary>
     public T Read<T>(Func<RaftServer, T> read, T otherwise) => replica.Read(read, otherwise);
 
     /// <inheritdoc cref="RaftReplica.Step"/>

@@ -14,8 +14,8 @@ public sealed record MembershipOptions
     public IReadOnlyList<string> Seeds { get; init; } = [];
 
     /// <summary>
-    /// If positive, the only seed is a DNS name of all nodes, and it must resolve to at least this many nodes before
-    /// one of them bootstraps.
+    /// If positive, <see cref="Seeds"/> holds a single DNS name that resolves to all nodes. No node bootstraps until
+    /// the name resolves to at least this many nodes.
     /// </summary>
     public int ExpectedNodes { get; init; }
 
@@ -29,9 +29,9 @@ public sealed record MembershipOptions
     public MemberRole Role { get; init; }
 
     /// <summary>
-    /// Whether the operator has assigned this node its address. Only then does a restarted node assume that an older
-    /// member at the same address is its own former identity, and remove that member. An automatically assigned address
-    /// may have belonged to another member that is merely down.
+    /// Whether the operator has assigned this node its address. If so, and the node rejoins under a new id, it takes an
+    /// older member at the same address for its own former identity, and removes that member. This would be unsafe with
+    /// an automatically assigned address, which may have belonged to another member that is merely down.
     /// </summary>
     public bool HasFixedAddress { get; init; }
 
@@ -44,7 +44,7 @@ public sealed record MembershipOptions
     /// <summary>The address of the member that should lead whenever it is healthy; empty for none.</summary>
     public string PreferredLeader { get; init; } = "";
 
-    /// <summary>The size that the log may reach, for the warning about a nearly full disk.</summary>
+    /// <summary>The size that the log may reach. It is used only to decide when to warn about low disk space.</summary>
     public long MaxLogBytes { get; init; }
 
     /// <summary>The time limit of a request that the receiver answers at once, including the connection.</summary>
@@ -53,7 +53,10 @@ public sealed record MembershipOptions
     /// <summary>The time limit of a request that the receiver answers after a commit.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>The time limit of a request that is not essential, or whose caller has given up.</summary>
+    /// <summary>
+    /// The time limit of a best-effort request, such as notifying a removed member. It is also the grace period of a
+    /// join request after its caller has cancelled it.
+    /// </summary>
     public TimeSpan ResponseTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>How long <see cref="ClusterMembership.JoinAsync"/> keeps trying.</summary>

@@ -24,7 +24,7 @@ public enum MembershipChange
     /// <summary>Makes a member a voter or a learner.</summary>
     SetRole = 4,
 
-    /// <summary>Makes a member a non-voter without changing its configured role, for tests.</summary>
+    /// <summary>For tests: takes a member's vote away, although its configured role stays that of a voter.</summary>
     Demote = 5,
 
     /// <summary>Replaces voters with learners in one step, through joint consensus.</summary>
@@ -45,8 +45,8 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
     public MemberRole Role { get; init; }
 
     /// <summary>
-    /// The <see cref="ClusterMembership.Instance"/> of a joining node, by which the leader verifies its address. Null
-    /// skips that check.
+    /// The random id of the joining node's process (<see cref="ClusterMembership.Instance"/>). The leader uses it to
+    /// verify that the given address reaches that node. Null skips the check.
     /// </summary>
     public string? Instance { get; init; }
 
@@ -60,9 +60,9 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
     public IReadOnlyList<(int Voter, int Successor)> Replacements { get; init; } = [];
 
     /// <summary>
-    /// Whether the leader first removes an unresponsive member at the joining node's address. A joining RaftNode of
-    /// release 0.2.0 relies on the leader to do so; other nodes remove their former id themselves, once they are
-    /// voters.
+    /// Whether the leader first removes an unresponsive member at the joining node's address. That member is the node's
+    /// former identity, from before it lost its data. A joining RaftNode of release 0.2.0 relies on the leader for
+    /// this. Other nodes remove their former identity themselves, once they are voters.
     /// </summary>
     internal bool EvictsFormerMember { get; init; }
 }
@@ -83,7 +83,9 @@ public enum MembershipStatus
     /// <summary>The change may or may not take effect. Repeating the request is safe.</summary>
     InDoubt,
 
-    /// <summary>This address will not serve the sender (wrong password, unknown host), but another one may.</summary>
+    /// <summary>
+    /// The node at this address cannot be used (wrong password, unknown host), but another address may work.
+    /// </summary>
     Denied,
 
     /// <summary>The request names a node that is not a member.</summary>
@@ -100,6 +102,8 @@ public enum MembershipStatus
 [Experimental(LowLevelApi.Id)]
 public sealed record MembershipReply(MembershipStatus Status, string Text = "", int NodeId = 0)
 {
-    /// <summary>Why Raft rejected the entry, if it accepts no entries at the moment; otherwise null.</summary>
+    /// <summary>
+    /// If the request failed because Raft accepts no proposals at the moment, Raft's reason; otherwise null.
+    /// </summary>
     public ProposeResult? Cause { get; init; }
 }

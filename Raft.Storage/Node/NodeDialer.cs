@@ -14,6 +14,9 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
 
     public string OwnAddress => options.Address;
 
+    /// <summary>
+    /// Whether a peer with this protocol version accepts a second connection (a lane) for large frames.
+    /// </summary>
     public bool HasLanes(int version) => version >= NodeCodec.HeadersVersion;
 
     public void OnRemoved() => host.OnRemoved();
@@ -36,18 +39,21 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
                     ? new NodeRemovedException(answer.Text) : new IOException(answer.Text);
             }
 
+            // In the reply to a greeting, Number is the peer's protocol version.
             ProtocolRange protocol = host.Protocol;
             if (protocol.GetRefusalReason(answer.Number) is { } refusal)
                 throw new IOException(refusal);
 
+            // The connection for large frames is one-way, and needs no further handshake.
             if (lane == PeerLane.Long)
                 return new PeerConnection(connection.Transport, answer.Number);
 
-            int common = Math.Min(protocol.Announced, answer.Number);
-            if (common >= NodeCodec.EscapesVersion)
+            // Send this node's protocol version and address, each only if both sides know that frame.
+            int negotiated = Math.Min(protocol.Announced, answer.Number);
+            if (negotiated >= NodeCodec.EscapesVersion)
                 NodeCodec.WriteProtocol(connection.Queue, PeerFrame.ProtocolSpoken, protocol.Announced);
 
-            if (common >= NodeCodec.HeadersVersion)
+            if (negotiated >= NodeCodec.HeadersVersion)
             {
                 NodeCodec.WriteAddress(connection.Queue, options.Address);
                 await connection.FlushAsync(limit.Token).ConfigureAwait(false);

@@ -12,11 +12,15 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
     private readonly long _maxPendingBytes = maxPendingBytes;
     private readonly Lock _lock = new();
 
-    // Subscriptions are held weakly: one that nobody enumerates is never disposed of, so only the garbage collector can
-    // end it. While a subscription is being enumerated, _enumerated also holds it strongly, because it may be the only
-    // reference to its waiting reader.
+    // A subscription that nobody enumerates is never disposed of. Subscriptions are therefore held weakly, so that the
+    // garbage collector can end an abandoned one.
     private volatile WeakReference<Subscription>[] _subscriptions = [];
+
+    // Strong references to the subscriptions that are being enumerated. A reader that awaits the next entry may be
+    // reachable only through its subscription, and both would otherwise be collected.
     private readonly HashSet<Subscription> _enumerated = [];
+
+    // The reason that was passed to Close; null until then.
     private string? _closed;
 
     /// <summary>The number of subscriptions that get copies of entries.</summary>
@@ -56,7 +60,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         }
     }
 
-    /// <summary>Ends all current subscriptions, because they would miss entries.</summary>
+    /// <summary>Ends all current subscriptions. Called when they would otherwise miss entries.</summary>
     public void EndAll(string reason)
     {
         foreach (WeakReference<Subscription> weak in _subscriptions)
@@ -116,6 +120,7 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         public void Publish(in AppliedEntry<TResult> applied)
         {
             int length = applied.Entry.Payload.Length;
+            // The limit applies to the backlog before this entry, so a single large entry always passes.
             if (Interlocked.Add(ref _pendingBytes, length) - length > _owner._maxPendingBytes)
                 End($"the reader is more than {_owner._maxPendingBytes} bytes behind");
             else if (!_channel.Writer.TryWrite(applied))

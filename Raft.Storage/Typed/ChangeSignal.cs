@@ -6,7 +6,8 @@ internal sealed class ChangeSignal
     private TaskCompletionSource? _next;
 
     /// <summary>
-    /// Completes at the next <see cref="Notify"/>. Get it before reading the state, or a change is missed.
+    /// Completes at the next <see cref="Notify"/>. Get this task before reading the state that you watch; otherwise a
+    /// change between the two steps is missed.
     /// </summary>
     public Task Next
     {

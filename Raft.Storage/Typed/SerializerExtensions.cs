@@ -16,7 +16,8 @@ internal static class SerializerExtensions
 
     public static T FromBytes<T>(this IRaftSerializer serializer, ReadOnlyMemory<byte> bytes)
     {
-        ArraySegment<byte> array = MemoryMarshal.TryGetArray(bytes, out ArraySegment<byte> own) ? own : bytes.ToArray();
+        ArraySegment<byte> array =
+            MemoryMarshal.TryGetArray(bytes, out ArraySegment<byte> backing) ? backing : bytes.ToArray();
         using MemoryStream stream = new(array.Array!, array.Offset, array.Count, writable: false);
         return serializer.Deserialize<T>(stream);
     }

@@ -12,8 +12,9 @@ internal static class ConfigTokenizer
     public static List<string>? Split(string line) => Split(line, static (_, _) => false);
 
     /// <summary>
-    /// Splits a configuration file line and drops a trailing comment. A # does not start a comment in the first value,
-    /// or at the start of a longer word in the directives "user" (where it marks a password hash) and "rename-command".
+    /// Splits a configuration file line and drops a trailing comment, which starts at a word that begins with #. There
+    /// are two exceptions. A directive's first value may begin with #. In "user" (where # marks a password hash) and
+    /// "rename-command", only a # that stands alone starts a comment.
     /// </summary>
     public static List<string>? SplitLine(string line) => Split(line, static (words, rest) =>
         words.Count > 1 && rest[0] == '#'
@@ -89,7 +90,8 @@ internal static class ConfigTokenizer
             word.Append(c);
             at++;
         }
-        // Consecutive \x escapes may form one UTF-8 character, so decode the bytes again.
+        // A \x escape above 7f was appended as a placeholder character for that byte. Consecutive bytes may form one
+        // UTF-8 character, so convert the word to bytes and decode it again.
         string text = word.ToString();
         return ByteText.HasEscapedBytes(text) ? ByteText.Decode(ByteText.Encode(text)) : text;
     }

@@ -1,7 +1,7 @@
 namespace Redis.Server.Protocol;
 
 /// <summary>
-/// C's hexadecimal floating constants ("1.8p3" after the 0x), which strtod accepts and so Redis does.
+/// Parses C's hexadecimal floating constants, such as 0x1.8p3. Redis accepts them because it uses strtod.
 /// </summary>
 internal static class HexFloat
 {
@@ -25,6 +25,8 @@ internal static class HexFloat
                 break;
             seenDigit = true;
             uint digit = (uint)Convert.ToInt32(((char)text[i]).ToString(), 16);
+            // The value is mantissa * 2^exponent. Once the mantissa is full, further digits are dropped, and "sticky"
+            // records whether any of them was nonzero.
             if (mantissa >> 58 == 0)
             {
                 mantissa = mantissa << 4 | digit;
@@ -41,7 +43,8 @@ internal static class HexFloat
             return false;
         if (i < text.Length && !TryParseExponent(text[i..], ref exponent))
             return false;
-        // The sticky bit records dropped digits below at least 59 significant bits, so a single rounding is correct.
+        // Append the sticky bit as the lowest bit. It lies far below the 53 bits that a double keeps, so it only breaks
+        // ties in rounding.
         value = Scale(mantissa << 1 | (sticky ? 1u : 0), exponent - 1);
         return true;
     }
@@ -66,11 +69,13 @@ internal static class HexFloat
         return true;
     }
 
+    /// <summary>Returns mantissa * 2^exponent, rounded to nearest even.</summary>
     private static double Scale(ulong mantissa, long exponent)
     {
         if (mantissa == 0)
             return 0;
-        // Subnormal results would round twice in ScaleB: drop the bits below 2^-1074 here, keeping a sticky bit.
+        // Round here rather than in ScaleB, which would round a subnormal result twice. A double keeps 53 bits, or
+        // fewer if some of them would lie below 2^-1074.
         int length = 64 - System.Numerics.BitOperations.LeadingZeroCount(mantissa);
         long precision = Math.Min(53, length + exponent + 1074);
         long excess = length - Math.Max(precision, 0);

@@ -4,10 +4,13 @@ using Raft.Storage;
 namespace Redis.Server;
 
 /// <summary>
-/// On the leader: raises the group version with a log entry, once all members have announced support for it.
+/// Completes a rolling upgrade. New behavior stays disabled until the group version (the feature level that all members
+/// of the Raft group support) allows it. Once all members have announced support for a higher version, the leader
+/// raises the group version with a log entry.
 /// </summary>
 internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, PeerMesh mesh)
 {
+    // The version that this node has proposed as the leader; 0 if there is none, or the proposal was not confirmed.
     private int _proposed;
 
     /// <summary>
@@ -17,9 +20,9 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     public int Version => Math.Max(context.Version, Volatile.Read(ref _proposed));
 
     /// <summary>
-    /// The version as of the last applied entry. An entry that older members cannot skip must be checked against this
-    /// version instead of <see cref="Version"/>: the entry may be proposed again to another leader, whose log lacks the
-    /// increase.
+    /// The version as of the last applied entry. Use this instead of <see cref="Version"/> before proposing an entry
+    /// that older members cannot skip. After a leader change, such an entry may be proposed again, and the new leader's
+    /// log may lack the unapplied increase.
     /// </summary>
     public int AppliedVersion => context.Version;
 
@@ -34,7 +37,8 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)
             return;
 
-        // A member that was never reached counts as the oldest version that would be accepted as a peer.
+        // Find the highest version that all members support. A member that was never reached has version 0, and counts
+        // as the oldest version that is accepted from a peer.
         int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
         common = Math.Max(common, GroupVersion.OldestPeer);
         int before = Volatile.Read(ref _proposed);

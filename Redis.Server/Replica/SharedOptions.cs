@@ -4,11 +4,12 @@ namespace Redis.Server;
 
 /// <summary>
 /// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike. The
-/// leader proposes its own values, which take effect at that entry. A new leader whose values differ from the group's
-/// proposes its own values in turn.
+/// leader proposes its configured values in a log entry, and they take effect when that entry is applied. If a new
+/// leader's values differ from the replicated ones, it proposes its values too.
 /// </summary>
 internal sealed class SharedOptions(ServerOptions options, CommandContext context, Consensus consensus)
 {
+    // The options whose proposal is in flight; null if there is none.
     private DataOptions? _proposed;
     private volatile DataOptions _overrides = new();
 
@@ -40,6 +41,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
 
     private void Forget(DataOptions proposed) => Interlocked.CompareExchange(ref _proposed, null, proposed);
 
+    /// <summary>The values that this node is configured with.</summary>
     private DataOptions Wanted()
     {
         DataSection data = options.Data;
@@ -57,6 +59,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
             HllSparseMaxBytes = Clamp(data.HllSparseMaxBytes),
             StreamNodeMaxBytes = data.StreamNodeMaxBytes,
             StreamNodeMaxEntries = data.StreamNodeMaxEntries,
+            // The stream-idmp-* options are replicated only once all nodes support them.
             StreamIdmp = context.Version >= GroupVersion.Redis88Details
                 ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : _overrides.StreamIdmp,
             Databases = data.Databases,

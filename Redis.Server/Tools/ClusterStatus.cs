@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// The subcommand <c>status</c>: gets the members of a group from one node, and then queries each of them. Lag is
-/// counted in log entries.
+/// The subcommand <c>status</c>. It gets the members of a Raft group from the node named on the command line (the
+/// seed), and then queries each member. Lag is counted in log entries.
 /// </summary>
 internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 {
@@ -121,9 +121,9 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     /// <summary>
-    /// The id of the leader in the highest term, or 0. A partitioned leader of an earlier term may still claim to lead.
-    /// If the leader is unreachable from here, for example because only one node's port is forwarded, the leader id
-    /// reported by the node on the command line is used.
+    /// The id of the leader, or 0 if there is none. Only the highest term counts, because a partitioned leader of an
+    /// earlier term may still claim to lead. The leader may be unreachable from here, for example because only the
+    /// seed's port is forwarded. In that case, the leader id that the seed reports is used.
     /// </summary>
     private static long LeaderOf(RaftInfo seed, List<MemberStatus> members)
     {

@@ -4,7 +4,10 @@ using System.Net.Sockets;
 
 namespace Redis.Server.Tools;
 
-/// <summary>The layout of a local cluster: its nodes, ports, directories and server options.</summary>
+/// <summary>
+/// The layout of the cluster that the subcommand local-cluster starts on this machine: its nodes, ports, directories
+/// and server options.
+/// </summary>
 internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directory, IReadOnlyList<string> NodeOptions,
     string Password)
 {
@@ -13,7 +16,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>The credentials with which this process connects to the nodes.</summary>
     public NodeAccess Access { get; private init; } = NodeAccess.Plain;
 
-    /// <summary>The matching options for redis-cli and redis-benchmark, each preceded by a space.</summary>
+    /// <summary>The same credentials as options for redis-cli and redis-benchmark, each preceded by a space.</summary>
     public string ToolOptions { get; private init; } = "";
 
     /// <summary>Whether the nodes accept only TLS.</summary>
@@ -27,7 +30,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>Metrics port of the first node; the other nodes use the following ports. 0 disables metrics.</summary>
     public int MetricsPort { get; init; }
 
-    /// <summary>The number of groups that share the slots.</summary>
+    /// <summary>The number of Raft groups (shards) among which the hash slots are divided.</summary>
     public int Groups { get; private init; } = 1;
 
     /// <summary>The plan of each group. Groups have consecutive ports and sibling directories.</summary>
@@ -72,42 +75,44 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         int processes = Groups * Nodes;
         if (FirstPort + processes - 1 > 65535)
             throw Invalid($"port {FirstPort}", "the ports would end beyond 65535");
-        // A placeholder port satisfies the options that require TLS to be enabled.
-        ServerOptions common =
+        // Parse the options as a node would. The placeholder tls-port satisfies the options that require TLS to be
+        // enabled.
+        ServerOptions parsed =
             CommandLine.Parse(modules, ["--port", "0", "--tls-port", "1", .. NodeOptions], TextReader.Null);
-        int metricsPort = (int)((common.Table.Find("metrics-port") as IntegerOption)?.Value ?? 0);
+        int metricsPort = (int)((parsed.Table.Find("metrics-port") as IntegerOption)?.Value ?? 0);
         if (metricsPort + processes - 1 > 65535)
             throw Invalid($"metrics-port {metricsPort}", "the ports would end beyond 65535");
         LocalClusterPlan plan = this with
         {
             Directory = Path.GetFullPath(Directory),
-            Password = common.Security.RequirePass,
+            Password = parsed.Security.RequirePass,
             MetricsPort = metricsPort
         };
-        return plan.WithAccess(common);
+        return plan.WithAccess(parsed);
     }
 
-    private LocalClusterPlan WithAccess(ServerOptions common)
+    /// <summary>Adds the password and TLS settings with which this process and the Redis tools connect.</summary>
+    private LocalClusterPlan WithAccess(ServerOptions parsed)
     {
         List<string> tool = Password.Length > 0 ? ["-a", Password] : [];
-        TlsSection tls = common.Tls;
+        TlsSection tls = parsed.Tls;
         if (tls.CertFile.Length == 0)
             return this with { Access = new NodeAccess("", Password, null), ToolOptions = QuoteAll(tool) };
 
-        string ca = tls.CaCertFile.Length > 0 ? common.ResolvePath(tls.CaCertFile) : "";
-        string caDirectory = tls.CaCertDir.Length > 0 ? common.ResolvePath(tls.CaCertDir) : "";
+        string ca = tls.CaCertFile.Length > 0 ? parsed.ResolvePath(tls.CaCertFile) : "";
+        string caDirectory = tls.CaCertDir.Length > 0 ? parsed.ResolvePath(tls.CaCertDir) : "";
         (string cert, string key) = tls.ClientCertFile.Length > 0
             ? (tls.ClientCertFile, tls.ClientKeyFile) : (tls.CertFile, tls.KeyFile);
         tool.AddRange(["--tls", .. ca.Length > 0 ? (string[])["--cacert", ca] : ["--cacertdir", caDirectory]]);
-        tool.AddRange(["--cert", common.ResolvePath(cert), "--key", common.ResolvePath(key)]);
+        tool.AddRange(["--cert", parsed.ResolvePath(cert), "--key", parsed.ResolvePath(key)]);
         try
         {
             return this with
             {
-                Access = new NodeAccess("", Password, TlsSettings.Load(common).ClientTo),
+                Access = new NodeAccess("", Password, TlsSettings.Load(parsed).ClientTo),
                 ToolOptions = QuoteAll(tool),
-                FullPaths = [.. common.Table.All.Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
-                    .SelectMany(option => (string[])[$"--{option.Name}", common.ResolvePath(option.Text)])],
+                FullPaths = [.. parsed.Table.All.Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
+                    .SelectMany(option => (string[])[$"--{option.Name}", parsed.ResolvePath(option.Text)])],
             };
         }
         catch (FormatException e)
@@ -172,7 +177,10 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
 
     public string DirectoryOf(int node) => Path.Combine(Directory, $"node{node}");
 
-    /// <summary>The command line of a node. The user's options come last, so they override the others.</summary>
+    /// <summary>
+    /// The command line of a node. The user's options override the defaults before them. The node's own metrics port
+    /// and the absolute TLS paths come last, and replace the user's values.
+    /// </summary>
     public IReadOnlyList<string> ArgumentsOf(int node) =>
     [
         .. IsSecure ? (string[])["--tls-cluster", "yes", "--port", "0", "--tls-port"]

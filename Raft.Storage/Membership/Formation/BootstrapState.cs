@@ -2,12 +2,13 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>What a node reports to others that are looking for a cluster.</summary>
-/// <param name="Instance">Its <see cref="ClusterMembership.Instance"/>.</param>
+/// <summary>What a node reports to other nodes that want to form or join a cluster.</summary>
+/// <param name="Instance">A random id of this run of the node. It tells nodes apart before they have node ids.</param>
 /// <param name="Phase">One of the constants of this type.</param>
 /// <param name="ClusterId">Its cluster; empty if it has none, or does not report it.</param>
 /// <param name="Seeds">
-/// Its seeds as text. All initial members must report the same text; null skips that comparison.
+/// Its seeds (the configured addresses of the initial members) as text. All initial members must report the same text;
+/// null skips that comparison.
 /// </param>
 /// <param name="ClusterName">Its <see cref="MembershipOptions.ClusterName"/>.</param>
 [Experimental(LowLevelApi.Id)]

@@ -1,11 +1,17 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The ACL components attached to a <see cref="CommandContext"/>.</summary>
+/// <summary>
+/// Adds the ACL state to <see cref="CommandContext"/> as an extension property. The state is created on first use, and
+/// stored in the context's <c>Parts</c>.
+/// </summary>
 internal static class SecurityParts
 {
     extension(CommandContext context)
     {
-        /// <summary>The cache of caller permissions parsed from log entries.</summary>
+        /// <summary>
+        /// Scripts and SORT check permissions while they are applied, so their log entries include the calling user's
+        /// permissions. This cache holds the parsed permissions.
+        /// </summary>
         public CallerCache CallerRights => context.Parts.Get(static ownerContext => new CallerCache(ownerContext));
     }
 }

@@ -1,7 +1,7 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// ACL categories. As in Redis, a command declares only those that its flags do not imply.
+/// ACL categories. As in Redis, a command declares only the categories that its flags do not imply.
 /// <see cref="Command.Categories"/> derives write, read, admin, dangerous, pubsub, fast, slow and blocking from the
 /// flags.
 /// </summary>

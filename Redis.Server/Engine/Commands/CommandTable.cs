@@ -7,6 +7,7 @@ namespace Redis.Server.Engine;
 /// <summary>The server's commands, with case-insensitive, allocation-free lookup by name.</summary>
 internal sealed class CommandTable
 {
+    // A hash table with linear probing, at most half full.
     private readonly Slot[] _slots;
     private readonly Dictionary<Command, CommandTable> _subcommands = [];
 
@@ -35,7 +36,7 @@ internal sealed class CommandTable
         }
     }
 
-    /// <summary>Whether any command has been renamed.</summary>
+    /// <summary>Whether rename-command has given any command another name.</summary>
     public bool HasRenamed { get; }
 
     /// <summary>The top-level commands, in the order given.</summary>
@@ -114,6 +115,10 @@ internal sealed class CommandTable
         return end < 0 ? text : text[..end];
     }
 
+    /// <summary>
+    /// The index of the slot that holds the name (<paramref name="taken"/> is true), or of the empty slot where it
+    /// belongs.
+    /// </summary>
     private int SlotOf(ReadOnlySpan<byte> name, out bool taken)
     {
         uint hash = HashOf(name);
@@ -128,8 +133,8 @@ internal sealed class CommandTable
     /// <summary>A case-insensitive hash of the first and last bytes of a name.</summary>
     private static uint HashOf(ReadOnlySpan<byte> name)
     {
-        const ulong caseBits = 0x2020202020202020;
-        const ulong spread = 0x9E3779B97F4A7C15;
+        const ulong caseBits = 0x2020202020202020; // ORing these bits lower-cases ASCII letters
+        const ulong spread = 0x9E3779B97F4A7C15; // the multiplier of Fibonacci hashing
         ulong begin = 0, end = 0;
         if (name.Length >= sizeof(ulong))
         {

@@ -7,9 +7,9 @@ namespace Redis.Server.Engine;
 internal interface IWaiterReplies
 {
     /// <summary>
-    /// Returns an empty writer, in the client's RESP version, for the reply to the command that blocked at entry
-    /// <paramref name="waiter"/>. The writer discards its output if the client is not on this node. It is separate from
-    /// the writer for the reply to the entry being applied.
+    /// Returns an empty writer, in the client's RESP version, for a waiter's reply. A waiter is identified by the log
+    /// position of the command that blocked. The writer discards its output if the client is not on this node. The
+    /// entry being applied, such as the LPUSH that wakes the waiter, has a separate writer for its own reply.
     /// </summary>
     RespWriter Begin(EntryPosition waiter);
 
@@ -35,13 +35,17 @@ internal interface IWaiterReplies
     }
 
     /// <summary>
-    /// A new leader was elected. No waiter is served until its node has confirmed that the client is still waiting.
+    /// A new leader was elected, which suspends all waiters. A waiter is served again only after its client's node has
+    /// confirmed that the client is still waiting.
     /// </summary>
     void OnSuspended()
     {
     }
 
-    /// <summary>The command ran again but found nothing. It stays blocked, and no reply is sent.</summary>
+    /// <summary>
+    /// Called instead of <see cref="End"/> if the waiter's command was retried but found no data. It stays blocked, and
+    /// no reply is sent.
+    /// </summary>
     void OnStillBlocked()
     {
     }

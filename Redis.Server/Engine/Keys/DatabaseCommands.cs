@@ -115,7 +115,10 @@ internal static class DatabaseCommands
     /// <param name="context">The command's context.</param>
     /// <param name="argument">The argument to parse.</param>
     /// <param name="database">The database number.</param>
-    /// <param name="legacyError">The error that earlier releases give for a number that exceeds 32 bits.</param>
+    /// <param name="legacyError">
+    /// The error for a number that exceeds 32 bits, as earlier releases of this server give it. It is used while the
+    /// cluster has members of such a release, so that all replicas reply alike. Empty means the "not an integer" error.
+    /// </param>
     private static bool TryParseDatabase(
         CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> legacyError = default)
     {
@@ -146,9 +149,10 @@ internal static class DatabaseCommands
     }
 
     /// <summary>
-    /// Whether databases other than 0 are available, which requires <see cref="GroupVersion.Databases"/> and no
-    /// sharding. Otherwise replies with an error. A script gets <paramref name="legacyError"/>, the text that older
-    /// members give, because the script may store the text and the replicas would diverge.
+    /// Whether databases other than 0 are available; if not, replies with an error. They are available if the cluster
+    /// is not sharded and all nodes support them (<see cref="GroupVersion.Databases"/>). A script may store the error
+    /// text, so it must get the same text on every replica: <paramref name="legacyError"/>, which older releases give.
+    /// A sharded cluster replies with that text too.
     /// </summary>
     private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
     {

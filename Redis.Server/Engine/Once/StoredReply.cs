@@ -2,7 +2,14 @@ using System.Buffers.Binary;
 
 namespace Redis.Server.Engine;
 
-/// <summary>A view of one stored reply in <see cref="StoredReplies"/>.</summary>
+/// <summary>
+/// A view of one record in <see cref="StoredReplies"/>: the reply to a request with an idempotency token (RAFT.ONCE),
+/// kept so that a retry gets the same reply.
+/// </summary>
+/// <remarks>
+/// Layout (little-endian): expiry time (8 bytes), fingerprint (8), reply length (4), hash slot (2), RESP version (1),
+/// token length (1), token, reply, and padding to a multiple of 8 bytes.
+/// </remarks>
 internal readonly ref struct StoredReply
 {
     private readonly ReadOnlySpan<byte> _record;
@@ -20,8 +27,10 @@ internal readonly ref struct StoredReply
 
     public long ExpiresAt => BinaryPrimitives.ReadInt64LittleEndian(_record);
 
+    /// <summary>A hash of the request, which detects the reuse of a token for a different request.</summary>
     public ulong Fingerprint => BinaryPrimitives.ReadUInt64LittleEndian(_record[8..]);
 
+    /// <summary>The hash slot of the request's first key; -1 if it has no key.</summary>
     public int Slot => BinaryPrimitives.ReadInt16LittleEndian(_record[20..]);
 
     /// <summary>The RESP version of the reply.</summary>

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The pub/sub components attached to a <see cref="CommandContext"/>.</summary>
+/// <summary>
+/// Adds the pub/sub state to <see cref="CommandContext"/> as an extension property. The state is created on first use,
+/// and stored in the context's <c>Parts</c>.
+/// </summary>
 internal static class PubSubParts
 {
     extension(CommandContext context)

@@ -3,7 +3,7 @@ namespace Redis.Server.Engine;
 /// <summary>The first byte of an RDB record that is not a key-value pair.</summary>
 internal enum RdbOpcode : byte
 {
-    /// <summary>The lower bound for opcodes. Value types count up from 0 and opcodes down from 255.</summary>
+    /// <summary>No opcode is below this value. Value types count up from 0, and opcodes count down from 255.</summary>
     Lowest = 128,
 
     /// <summary>The field names that several hashes share (Redis 8.10).</summary>
@@ -119,13 +119,13 @@ internal static class RdbFormat
     /// <summary>The newest known RDB version of Redis: that of 8.10, which only adds hash templates.</summary>
     public const int NewestReadable = 15;
 
-    /// <summary>Redis 8.8's version, the newest known before <see cref="GroupVersion.Redis88Details"/>.</summary>
+    /// <summary>The RDB version of Redis 8.8.</summary>
     private const int Redis88 = 14;
 
-    /// <summary>Redis 8.6's version, the newest known before <see cref="GroupVersion.Redis88"/>.</summary>
+    /// <summary>The RDB version of Redis 8.6.</summary>
     private const int Redis86 = 13;
 
-    /// <summary>The newest version that every release accepts in a RESTORE payload.</summary>
+    /// <summary>The newest RDB version that every release of this server accepts in a RESTORE payload.</summary>
     public const int NewestCommonPayloadVersion = 12;
 
     /// <summary>
@@ -134,11 +134,14 @@ internal static class RdbFormat
     /// </summary>
     public const int Valkey = 80;
 
-    /// <summary>Whether all members of a group know this RDB version.</summary>
+    /// <summary>
+    /// Whether all members of a Raft group can read this RDB version. <paramref name="groupVersion"/> is the feature
+    /// level that they all support, which lags during a rolling upgrade.
+    /// </summary>
     public static bool IsKnown(int version, int groupVersion) => version == Valkey
         || (version >= 1 && version <= NewestOf(groupVersion));
 
-    /// <summary>The newest version of Redis that all members of a group know.</summary>
+    /// <summary>The newest RDB version of Redis that all members of a Raft group can read.</summary>
     public static int NewestOf(int groupVersion) => groupVersion < GroupVersion.Redis88 ? Redis86
         : groupVersion < GroupVersion.Redis88Details ? Redis88 : NewestReadable;
 

@@ -8,6 +8,7 @@ internal sealed class FunctionPayload : IDisposable
 {
     private readonly RdbOutput _output = new(compress: true);
 
+    /// <summary>Builds the payload from the source of each library.</summary>
     public ReadOnlySpan<byte> Write(IEnumerable<byte[]> codes)
     {
         foreach (byte[] code in codes)
@@ -20,7 +21,9 @@ internal sealed class FunctionPayload : IDisposable
         return _output.Written;
     }
 
-    /// <summary>Extracts the source of each library. Returns false with an error reply for a bad payload.</summary>
+    /// <summary>
+    /// Extracts the source of each library. For a bad payload, returns false and the text of the error reply.
+    /// </summary>
     public static bool TryRead(ReadOnlySpan<byte> payload, CommandContext context, out List<byte[]> codes,
         out string error)
     {

@@ -1,7 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The earliest expiry time of each database, in a tournament tree, so that queries and updates take logarithmic time.
+/// The earliest expiry time of each database, in a tournament tree: each leaf is a database, and each inner node holds
+/// the minimum of its children. Queries and updates take logarithmic time.
 /// </summary>
 internal sealed class EarliestExpiryTree
 {
@@ -56,8 +57,10 @@ internal sealed class EarliestExpiryTree
         long[] larger = new long[2 * _earliest.Length];
         Array.Fill(larger, long.MaxValue);
         larger[1] = Earliest;
-        for (int level = 1; level < _earliest.Length; level *= 2)
-            _earliest.AsSpan(level, level).CopyTo(larger.AsSpan(2 * level));
+        // Each level of the old tree starts at the node whose number equals the level's width, and moves one level
+        // down.
+        for (int width = 1; width < _earliest.Length; width *= 2)
+            _earliest.AsSpan(width, width).CopyTo(larger.AsSpan(2 * width));
         _earliest = larger;
     }
 }

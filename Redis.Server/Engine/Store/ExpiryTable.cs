@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Expiry times by name, indexed both by name and by time. The names are the fields of a hash (HEXPIRE) or, in a
-/// keyspace, the keys of hashes that have such fields.
+/// Expiry times by name, indexed both by name and by time. It has two uses. In a hash, the names are the fields that
+/// expire (HEXPIRE). In a database, the names are the keys of the hashes that have such fields.
 /// </summary>
 internal sealed class ExpiryTable
 {
@@ -19,6 +19,7 @@ internal sealed class ExpiryTable
     /// <summary>The name that expires soonest.</summary>
     public byte[] EarliestName => _order.Seek(0).Member;
 
+    /// <summary>An estimate, which assumes 40 bytes for each name.</summary>
     public long MemoryBytes => _times.TableBytes + _order.MemoryBytes + Count * 40L;
 
     /// <summary>Returns the name at an index. The order is arbitrary.</summary>
@@ -53,7 +54,7 @@ internal sealed class ExpiryTable
         if (existed)
             _order.Remove(current, name);
         current = time;
-        // Cluster times are far below 2^53, so they are exact as scores.
+        // The tree's scores are doubles. Unix times in milliseconds are far below 2^53, so they convert exactly.
         _order.Add(time, _times.KeyArrayAt(index));
     }
 

@@ -20,6 +20,8 @@ internal abstract class HashTable<TItem>
     private const int ChunkBits = 10;
     private const int ChunkSize = 1 << ChunkBits;
     private const int MinBuckets = 4;
+
+    // The number of buckets that each change migrates during a rehash.
     private const int GrowingStep = 4;
     private const int ShrinkingStep = 16;
 
@@ -29,6 +31,8 @@ internal abstract class HashTable<TItem>
 
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
+
+    // Each bucket holds a link to the first entry of its chain. A link is an entry's index + 1, or 0 for none.
     private int[] _buckets = new int[MinBuckets];
 
     // During a rehash, the new bucket array; otherwise null.
@@ -37,8 +41,9 @@ internal abstract class HashTable<TItem>
     // During a rehash, the number of old buckets whose entries have moved to the new array.
     private int _migratedBuckets;
 
-    // Marks the chunks that are shared with a frozen copy (see ShareWith). Such a chunk is cloned before one of its
-    // items changes. Entry.Next may change without cloning, because the frozen copy never reads it.
+    // Marks the chunks that are shared with a frozen copy: a read-only view for a snapshot (see ShareWith). Such a
+    // chunk is cloned before one of its items changes. Entry.Next may change without cloning, because the frozen copy
+    // never reads it.
     private bool[]? _isShared;
 
     protected struct Entry
@@ -188,9 +193,9 @@ internal abstract class HashTable<TItem>
     /// <summary>
     /// One step of SCAN (Redis's dictScan, Pieter Noordhuis's reverse binary iteration): appends the indexes of one
     /// bucket's entries to <paramref name="found"/> and returns the next cursor, 0 at the end. Every entry that exists
-    /// throughout the scan is returned at least once. The cursor runs over virtual buckets, whose number depends only
-    /// on <see cref="Count"/>. The actual number of buckets can differ between replicas, and a script that scans must
-    /// get the same result on all of them.
+    /// throughout the scan is returned at least once. A script that scans must get the same result on all replicas, but
+    /// their actual numbers of buckets can differ. The cursor therefore runs over virtual buckets, whose number depends
+    /// only on <see cref="Count"/>.
     /// </summary>
     public ulong Scan(ulong cursor, List<int> found)
     {
@@ -360,6 +365,7 @@ internal abstract class HashTable<TItem>
             {
                 ref Entry entry = ref At(link - 1);
                 ref int bucket = ref _newBuckets[entry.Hash & (uint)(_newBuckets.Length - 1)];
+                // Push the entry onto its new chain, and continue with the rest of the old chain.
                 (link, entry.Next, bucket) = (entry.Next, bucket, link);
             }
 

@@ -2,20 +2,27 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// A key's value in 16 bytes: none, an integer, a string's bytes (possibly with spare capacity), or a
-/// <see cref="RedisObject"/>. Strings need no wrapper object, and integers no object at all. A small string is a view
-/// of the key's record (<see cref="KeyTable"/>), valid only while the current log entry is applied.
+/// <see cref="RedisObject"/>. Strings need no wrapper object, and integers no object at all.
 /// </summary>
+/// <remarks>
+/// <see cref="KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a block). For
+/// such a string, this struct is only a view of the record, valid while the current log entry is applied.
+/// </remarks>
 internal readonly struct RedisValue
 {
-    // For a string, _bits holds the length, a flag for the raw encoding, and the offset in its array.
+    // For an integer, _bits is the value. For a string, bits 0-31 hold the length, bit 32 marks Redis's raw encoding,
+    // and the higher bits hold the offset in the array. The offset is positive in a record, and 0 in the string's own
+    // buffer.
     private const long RawFlag = 1L << 32;
     private const int OffsetShift = 33;
 
+    // The counterpart of RawFlag in a record.
     private const byte RawTag = 1;
 
     /// <summary>Longest string with encoding embstr.</summary>
     private const int MaxEmbeddedLength = 44;
 
+    // The value of _data for an integer-encoded string.
     private static readonly object IntegerMark = new();
 
     private readonly object? _data;
@@ -59,10 +66,10 @@ internal readonly struct RedisValue
         Numbers.TryParseInteger(value, out long integer) ? FromInteger(integer) : new(value, (uint)value.Length);
 
     /// <summary>Creates a view of a string in a record.</summary>
-    /// <param name="block">The arena block that contains the record.</param>
+    /// <param name="block">The shared array that contains the record.</param>
     /// <param name="start">The offset of the string in the block.</param>
     /// <param name="length">The string's length.</param>
-    /// <param name="tag">The tag that <see cref="Pack"/> returned.</param>
+    /// <param name="tag">The tag that <see cref="Pack"/> returned, which says whether the encoding is raw.</param>
     public static RedisValue InRecord(byte[] block, int start, int length, byte tag) =>
         new(block, (long)start << OffsetShift | (uint)length | (tag == RawTag ? RawFlag : 0));
 
@@ -166,7 +173,10 @@ internal readonly struct RedisValue
             reply.BulkString(Bytes);
     }
 
-    /// <summary>Whether another string fits in this one's buffer without wasting much of it.</summary>
+    /// <summary>
+    /// Whether another string can reuse this string's own buffer: it must fit, and leave at most about a quarter
+    /// unused. Long buffers are never reused, because a snapshot may share them.
+    /// </summary>
     public bool CanHold(PackedValue other) =>
         other.Kind == RecordKind.Text && _data is byte[] { Length: <= FrozenString.MinLength } bytes && Offset == 0
         && other.Bytes.Length is var length && length <= bytes.Length && bytes.Length <= length + (length / 4) + 8;
@@ -193,8 +203,8 @@ internal readonly struct RedisValue
             return new RedisValue(bytes, (_bits & (-1L << OffsetShift)) | (uint)length | RawFlag);
         }
 
-        // Like Redis's sds, double up to 1 MiB and then add 1 MiB. A string that will be packed into a record needs no
-        // spare capacity.
+        // As in Redis's sds, the spare capacity equals the length, up to 1 MiB. A new string gets none, nor does a
+        // string that is small enough to be packed into a record.
         const int MaxSpare = 1024 * 1024;
         bool isExact = IsNone || length <= RecordHeader.MaxBytes;
         byte[] grown = new byte[isExact

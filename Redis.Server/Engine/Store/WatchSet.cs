@@ -6,8 +6,9 @@ namespace Redis.Server.Engine;
 /// EXEC, at which point that client has no WATCH in flight.
 /// </remarks>
 /// <param name="onChange">
-/// Called whenever a watched key changes. Null for a client of this node; set only for the
-/// <see cref="ReplicatedWatches"/>, which every node tracks as replicated state.
+/// Called whenever a watched key changes. It is null for a client of this node. It is set for a replicated watch
+/// (<see cref="ReplicatedWatches"/>), in which all nodes track a transaction's keys, so that they agree on whether EXEC
+/// runs.
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {
@@ -109,8 +110,9 @@ internal sealed class WatchSet(Action? onChange = null)
     {
         if (GetKeys(database) is not { } keys)
             _databases.Add(keys = new WatchedKeys(database));
-        ref bool existed = ref keys.Keys.GetOrAdd(key, out bool isWatched);
-        if (isWatched)
+        // The dictionary's value records whether the key existed at the time of WATCH.
+        ref bool existed = ref keys.Keys.GetOrAdd(key, out bool wasWatched);
+        if (wasWatched)
             return false;
         existed = exists;
         keys.AnyExisted |= exists;

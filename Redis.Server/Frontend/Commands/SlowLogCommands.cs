@@ -8,6 +8,7 @@ internal static class SlowLogCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
+        // The numbers are Redis's arities: they include the command name, and -n means at least n.
         new("slowlog", -2, CommandFlags.None, AclCategories.None,
         [
             LocalCommand.ClientIndependent("get", -2, Admin, AclCategories.None, Get),

@@ -89,6 +89,10 @@ internal sealed class CompatibilityOptions
         });
     }
 
+    /// <summary>
+    /// Each line in these lists gives the option's name, its default, its range or choices if any, its flags, and
+    /// optionally an alias.
+    /// </summary>
     private void AddGeneral()
     {
         YesNo("always-show-logo", false, Immutable);
@@ -289,6 +293,8 @@ internal sealed class CompatibilityOptions
         Number("tls-auto-reload-interval", 0, 0, int.MaxValue, Hidden);
     }
 
+    // Shorthands for the lists above, in which every option has no effect. CONFIG SET rejects an Immutable option, and
+    // CONFIG GET * omits a Hidden one.
     private const OptionFlags Mutable = OptionFlags.NoEffect;
     private const OptionFlags Hidden = OptionFlags.NoEffect | OptionFlags.Hidden;
     private const OptionFlags Immutable = OptionFlags.NoEffect | OptionFlags.Immutable;

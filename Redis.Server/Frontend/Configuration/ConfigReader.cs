@@ -48,6 +48,7 @@ internal sealed class ConfigReader
             string line = raw.Trim(' ', '\t');
             if (line.Length == 0 || line[0] == '#')
                 continue;
+            // A line with unbalanced quotes becomes a directive without words, which the caller reports.
             foreach (Directive directive
                 in Resolve(new(source, number, line, ConfigTokenizer.SplitLine(line) ?? []), depth))
             {

@@ -38,8 +38,9 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
     public abstract string? Set(IReadOnlyList<string> words);
 
     /// <summary>
-    /// Like <see cref="Set"/>, but for startup. It accepts a well-formed value that the cluster does not support,
-    /// because a later line or the command line may override it. <see cref="ValidationError"/> is checked afterwards.
+    /// Like <see cref="Set"/>, but for startup. It accepts any well-formed value, even one that a Raft cluster does not
+    /// support (such as "appendonly yes"), because a later line or the command line may override it.
+    /// <see cref="ValidationError"/> is checked afterwards.
     /// </summary>
     public abstract string? Load(IReadOnlyList<string> words);
 
@@ -95,6 +96,7 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
     public sealed override string? ValidationError => Validate(Value);
 
     public sealed override string? Set(IReadOnlyList<string> words) =>
+        // Each step returns an error text, or null to continue.
         Parse(words, out T value) ?? Validate(value) ?? Assign(value);
 
     public sealed override string? Load(IReadOnlyList<string> words)

@@ -4,6 +4,8 @@ namespace Redis.Server.Frontend;
 internal sealed class TlsSection(OptionTable table)
 {
     private const OptionFlags None = OptionFlags.None;
+
+    // Marks an option that names a file: CONFIG SET reloads the file even if the path is unchanged.
     private const OptionFlags Volatile = OptionFlags.Volatile;
 
     private readonly IntegerOption _port = table.BeginSection(OptionSection.Tls).Add(new IntegerOption(

@@ -6,10 +6,11 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class ClientSocket
 {
+    // The limit of unparsed input that is buffered while earlier requests are still in progress.
     private const int MaxReadAhead = 1024 * 1024;
 
-    // This limit is higher because a blocked client's disconnect is seen only after all its pipelined requests are
-    // read.
+    // A client's disconnect is seen only after all its pipelined requests are read. A client in a blocking command may
+    // wait indefinitely, so the limit is higher for such a client.
     private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
 
     private readonly TransportReader _input;
@@ -62,7 +63,8 @@ internal sealed class ClientSocket
     public ValueTask YieldIfBusyAsync() => _input.YieldIfBusyAsync();
 
     /// <summary>
-    /// Waits for input. The caller passes the result to <see cref="TryAppendReceived"/>; an async method that did both would add a
+    /// Waits for input, and returns the number of bytes received. The caller passes that number to
+    /// <see cref="TryAppendReceived"/>. The two steps are separate because an async method that did both would add a
     /// state machine to every request.
     /// </summary>
     /// <param name="needed">The minimum length of the incomplete request.</param>
@@ -79,13 +81,15 @@ internal sealed class ClientSocket
     }
 
     /// <summary>
-    /// Waits until a task completes or input arrives, so that a disconnect is detected while requests wait. Returns
-    /// false at the end of the input. Beyond a limit of unparsed bytes it stops reading, which applies backpressure.
+    /// Waits until <paramref name="ended"/> completes or input arrives. Reading while requests are in progress detects
+    /// a disconnect early. Beyond a limit of unparsed bytes it stops reading, which applies backpressure. Returns false
+    /// at the end of the input.
     /// </summary>
     public async ValueTask<bool> ReadAheadUntilAsync(Task ended, int needed, bool isBlocked)
     {
         bool mayRead = !_hasInputEnded && Length < (isBlocked ? MaxReadAheadWhileBlocked : MaxReadAhead);
         Task? reading = mayRead || _input.IsReadingAhead ? _input.ReadAhead(needed) : null;
+        // The await below will release the thread, so restart the clock that YieldIfBusyAsync checks.
         if (!ended.IsCompleted && reading is not { IsCompleted: true })
             _input.ResetTimeSlice();
 

@@ -9,9 +9,10 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal interface IServerHost : IRequestHost
 {
-    /// <summary>Raised on the log's thread with the duration of each sync.</summary>
+    /// <summary>Raised on the log writer's thread with the duration of each fsync.</summary>
     event Action<TimeSpan> SyncMeasured;
 
+    /// <summary>The ids and the version with which this node identifies itself to others.</summary>
     NodeIdentity Self { get; }
 
     /// <summary>The low-level Raft node.</summary>
@@ -20,14 +21,16 @@ internal interface IServerHost : IRequestHost
     IApplyLoop ApplyLoop { get; }
 
     /// <summary>
-    /// Whether the node is uninitialized, joining, loading or serving, and what it answers meanwhile.
+    /// The node's state (uninitialized, joining, loading or serving), and the errors that clients get until it serves.
     /// </summary>
     Admission Admission { get; }
 
     /// <summary>Holds clients' requests back while there is no leader.</summary>
     ElectionPause ElectionPause { get; }
 
-    /// <summary>Set by the module that connects this group to others, before the node starts.</summary>
+    /// <summary>
+    /// Routes requests to other Raft groups (shards). The sharding module sets it before the node starts.
+    /// </summary>
     new IShardRouter? Router { get; set; }
 
     /// <summary>The members and the leader, as this node knows them now.</summary>
@@ -38,7 +41,7 @@ internal interface IServerHost : IRequestHost
     /// </summary>
     bool IsFollower { get; }
 
-    /// <summary>The feature level that all members support.</summary>
+    /// <summary>The feature level that all members support. It rises at the end of a rolling upgrade.</summary>
     int GroupVersion { get; }
 
     /// <summary>The <see cref="GroupVersion"/> as of the last applied entry.</summary>
@@ -59,12 +62,12 @@ internal interface IServerHost : IRequestHost
     /// <summary>Compares this node's wall clock with its peers'.</summary>
     PeerClocks Clocks { get; }
 
-    /// <summary>The wall-clock time that this node would give an entry as the leader, in Unix milliseconds.</summary>
+    /// <summary>This node's wall-clock time in Unix milliseconds, which a leader uses to timestamp entries.</summary>
     long Time { get; }
 
     /// <summary>
-    /// On the leader, the timestamp (cluster time) that an entry appended now would get. It is never less than the last
-    /// entry's.
+    /// On the leader, the timestamp that an entry appended now would get. Unlike <see cref="Time"/>, it is never less
+    /// than the last entry's timestamp.
     /// </summary>
     long NextEntryTime { get; }
 
@@ -82,11 +85,13 @@ internal interface IServerHost : IRequestHost
     /// <summary>Count and duration of the log's syncs; null outside a cluster.</summary>
     SyncStatistics? Syncs { get; }
 
+    /// <summary>Times the commands, for the statistics and the slow log.</summary>
     CommandMeter Meter { get; }
 
+    /// <summary>Counts the requests that were forwarded to the leader.</summary>
     ProxyCounters ProxyCounters { get; }
 
-    /// <summary>How often uncommitted writes have paused all clients.</summary>
+    /// <summary>How often the node has stopped reading from clients because too many writes were uncommitted.</summary>
     long BackpressureCount { get; }
 
     /// <summary>The bytes that count towards maxmemory: keys, values, their tables, scripts and functions.</summary>
@@ -107,7 +112,9 @@ internal interface IServerHost : IRequestHost
     /// <summary>Reconnects to the other members, so that they learn this node's current address.</summary>
     void AnnounceAddress();
 
-    /// <summary>Changes options that affect data, and proposes them if this node leads.</summary>
+    /// <summary>
+    /// Changes options that affect how entries are applied. If this node leads, it replicates the new values.
+    /// </summary>
     void OverrideDataOptions(Func<DataOptions, DataOptions> change);
 
     /// <summary>Saves the state to an in-memory snapshot and loads it again. Apply thread only.</summary>

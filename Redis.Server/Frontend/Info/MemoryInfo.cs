@@ -3,7 +3,7 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>INFO memory.</summary>
+/// <summary>INFO memory. Fields that have no counterpart in this server are constants.</summary>
 internal static class MemoryInfo
 {
     public static void Write(StringBuilder text, ClientServices services)
@@ -42,6 +42,7 @@ internal static class MemoryInfo
             ("used_memory_functions", scripts.Libraries.Bytes),
             ("used_memory_scripts", scripts.Bytes),
             ("used_memory_scripts_human", InfoText.Human(scripts.Bytes)),
+            // Not in Redis: the replies that are stored for retries of requests with an idempotency token (RAFT.ONCE).
             ("used_memory_once_answers", memory.StoredReplyBytes),
             ("number_of_once_answers", services.Databases.StoredReplies.Count),
             ("maxmemory", memory.Limit),

@@ -16,7 +16,7 @@ internal sealed class Rate
 
     public void Sample(long count, TimeSpan elapsed)
     {
-        // CONFIG RESETSTAT resets the counter to zero.
+        // A lower count means that CONFIG RESETSTAT has reset the counter to zero.
         long added = count >= _lastCount ? count - _lastCount : count;
         _lastCount = count;
         _samples[_next] = elapsed > TimeSpan.Zero ? added / elapsed.TotalSeconds : 0;

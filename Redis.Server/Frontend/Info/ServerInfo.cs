@@ -58,7 +58,10 @@ internal sealed class ServerInfo
     /// section.
     /// </param>
     /// <param name="asFollower">Whether to describe the node as a replica of the leader.</param>
-    /// <param name="port">The module's port on which the request arrived, if any.</param>
+    /// <param name="port">
+    /// The port on which the request arrived, if it is a special port such as sentinel-port, which has its own INFO
+    /// sections; otherwise null.
+    /// </param>
     public string Write(HashSet<string> wanted, bool asFollower, IModulePort? port = null)
     {
         _asFollower = asFollower;
@@ -139,8 +142,8 @@ internal sealed class ServerInfo
     private void WriteClients(StringBuilder text)
     {
         (long input, long output) = _services.Clients.LargestBuffers;
-        // The table of blocked clients is replicated and covers all nodes. Report its figures only if one of this
-        // node's own clients is blocked.
+        // The table of blocked clients is replicated, so it includes the clients of all nodes. Report its figures only
+        // if one of this node's own clients is blocked.
         BlockedClients? waiting = _services.Host.ApplyLoop.BlockedClients > 0 ? _services.Databases.Blocked : null;
         InfoText.Section(text, "Clients",
             ("connected_clients", _services.Clients.Count),

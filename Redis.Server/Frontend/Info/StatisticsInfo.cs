@@ -28,6 +28,7 @@ internal static class StatisticsInfo
             ("instantaneous_input_repl_kbps", "0.00"),
             ("instantaneous_output_repl_kbps", "0.00"),
             ("rejected_connections", services.Clients.Rejected));
+        // The replication module inserts its sync_* fields here.
         services.InfoRows.Write("stats.sync", text);
         InfoText.Fields(text,
             ("expired_subkeys", databases.ExpiredFields),
@@ -99,9 +100,9 @@ internal static class StatisticsInfo
         foreach (CommandRecord record in statistics.Records)
         {
             long microseconds = record.Nanoseconds / 1000;
-            double each = record.Calls == 0 ? 0 : (double)microseconds / record.Calls;
+            double mean = record.Calls == 0 ? 0 : (double)microseconds / record.Calls;
             text.Append(CultureInfo.InvariantCulture,
-                $"cmdstat_{record.Command.FullName}:calls={record.Calls},usec={microseconds},usec_per_call={each:0.00}," +
+                $"cmdstat_{record.Command.FullName}:calls={record.Calls},usec={microseconds},usec_per_call={mean:0.00}," +
                 $"rejected_calls={record.Rejected},failed_calls={record.Failed}\r\n");
         }
     }
@@ -125,7 +126,8 @@ internal static class StatisticsInfo
                 IEnumerable<string> values = percentiles.Select(percentile =>
                     string.Create(
                         CultureInfo.InvariantCulture, $"p{percentile}={histogram.ValueAt(percentile) / 1000.0:0.000}"));
-                text.Append(CultureInfo.InvariantCulture, $"latency_percentiles_usec_{record.Command.FullName}:{string.Join(',', values)}\r\n");
+                text.Append(CultureInfo.InvariantCulture,
+                    $"latency_percentiles_usec_{record.Command.FullName}:{string.Join(',', values)}\r\n");
             }
         }
     }

@@ -3,21 +3,31 @@ using Redis.Server.Engine.Scripting;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>The idempotency token of the request being staged, once RAFT.ONCE has been unwrapped.</summary>
-/// <param name="IsInFrame">Whether the frame still carries the token, and is in its final form for the log.</param>
-/// <param name="AclChangeToken">The token of ACL SETUSER or DELUSER, which is added after they are rewritten.</param>
+/// <summary>
+/// What has become of a request's idempotency token after "RAFT.ONCE token command" was unwrapped. The default means
+/// that there is no token.
+/// </summary>
+/// <param name="IsInFrame">
+/// Whether the request's RESP bytes (its frame) still include the token, and go into the log as they are.
+/// </param>
+/// <param name="AclChangeToken">
+/// The token of ACL SETUSER or DELUSER. These commands are first rewritten into internal commands, and the token is
+/// added again afterwards.
+/// </param>
 internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclChangeToken = null);
 
 /// <summary>
-/// Checks every request on arrival, in the order of Redis's processCommand: command, arity, login, permissions, memory,
-/// the state of the connection. It stages an error reply (adds it to the connection's next batch), or passes the
-/// request to <see cref="RequestClassifier"/>. The prefixes RAFT and RAFT.ONCE are unwrapped here. Network thread only.
+/// Checks every request of one connection on arrival, in the order of Redis's processCommand: command, arity, login,
+/// permissions, memory, the state of the connection. To "stage" something is to add it to the connection's next batch
+/// of work. For a refused request, this class stages the error reply. An accepted request goes to
+/// <see cref="RequestClassifier"/>, which stages it. The prefixes RAFT and RAFT.ONCE (which adds an idempotency token)
+/// are unwrapped here. Network thread only.
 /// </summary>
 internal sealed class Gate(ClientServices services, ClientConnection client, RequestPipeline pipeline)
 {
     /// <summary>
-    /// RedisRaft's prefix for a command that goes through Raft. In this server no command needs the prefix, so it is
-    /// dropped.
+    /// The prefix with which clients of the RedisRaft module send a command through Raft. In this server no command
+    /// needs the prefix, so it is dropped.
     /// </summary>
     public const string RaftPrefix = "raft";
 
@@ -34,8 +44,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private readonly AccessCheck _access = new(services.AclLog, client);
     private readonly RequestClassifier _classifier = new(services, client, pipeline);
 
-    // The cached verdict for plain data commands such as GET and SET: the user's ACL rights if only those rights could
-    // refuse such a command now; null if the full checks are needed.
+    // The "verdict" for the fast path (TryStagePlain): the cached result of the checks that do not depend on the
+    // command. If they passed, this holds the user's ACL rights, which remain to be checked for each command. If it is
+    // null, the full checks are needed. Valid only while _hasVerdict is set.
     private AclRights? _plainRights;
     private bool _hasVerdict;
 
@@ -82,8 +93,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     public void ForgetVerdict() => _hasVerdict = false;
 
     /// <summary>
-    /// The fast path for commands such as GET and SET. The checks that do not depend on the command are made once for
-    /// consecutive commands of this kind. Returns false, and does nothing, if the request needs the full checks.
+    /// The fast path for plain commands: data commands such as GET and SET that need no special handling. The checks
+    /// that do not depend on the command are made once for consecutive plain commands. Returns false, and does nothing,
+    /// if the request needs the full checks.
     /// </summary>
     public bool TryStagePlain(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -207,8 +219,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     /// <summary>
-    /// Whether the request must be checked against up-to-date ACL users. That is so if this node alone makes the
-    /// decision, and a change of users that it has not applied yet could reverse the decision.
+    /// Whether the request must be checked against up-to-date ACL users, because this node decides it alone and may not
+    /// have applied the latest ACL change. This covers NOPERM errors, NOAUTH errors if the default user is replicated,
+    /// and accepted local commands such as AUTH. The handshake of another node never waits.
     /// </summary>
     private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
         needsAuth || isDenied
@@ -217,8 +230,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
     /// <summary>
-    /// Whether the request could fail because this node exceeds maxmemory: either here, or when it is applied, through
-    /// the out-of-memory flag in its log entry.
+    /// Whether the request could fail because this node exceeds maxmemory. It may be refused here. A script is instead
+    /// logged with an out-of-memory flag, and may fail when it is applied.
     /// </summary>
     private bool MayLackMemory(Command command) =>
         (MayAddData(command) || (command is ScriptCommand && command.MayWrite)
@@ -264,13 +277,14 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     /// <summary>
-    /// Whether this node is current enough to reply READONLY itself. A lagging node may still be replaying a restore
-    /// that ended long ago, so normally only an up-to-date leader refuses; elsewhere the write is checked when it is
-    /// applied. Applying cannot refuse a transaction as a whole, so inside MULTI any node refuses once it has finished
-    /// catching up.
+    /// Whether this node may reply READONLY itself. The cluster is read-only during a restore, or while it follows
+    /// another Redis. A lagging node may still be replaying a restore that ended long ago, so normally only an
+    /// up-to-date leader refuses a write. Other nodes pass the write on, and it is checked when it is applied. At that
+    /// stage a transaction cannot be refused as a whole, so inside MULTI any node refuses once it has caught up.
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
-        client.Transaction.IsOpen ? !services.Host.ElectionPause.IsCatchingUp : services.Host.Consensus.IsUpToDateLeader;
+        client.Transaction.IsOpen
+            ? !services.Host.ElectionPause.IsCatchingUp : services.Host.Consensus.IsUpToDateLeader;
 
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
@@ -296,15 +310,18 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         }
         else if (!OnceCommand.WrapsCommand(once, args))
         {
+            // "RAFT.ONCE token" without a command gives the token to the transaction.
             client.Transaction.Token = args[1].ToArray();
             _classifier.Stage(once, args, frame, token: default);
         }
         else if (first > OnceCommand.PrefixArgumentCount)
         {
+            // Drop the RAFT prefixes between the token and the command, and start over.
             StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first), token: default);
         }
         else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
         {
+            // The inner command is invalid or runs on this node only, so stage it without the RAFT.ONCE prefix.
             bool changesUsers = inside == AclCommands.SetUser || inside == AclCommands.DelUser;
             StagedToken token = new(AclChangeToken: changesUsers ? args[1].ToArray() : null);
             StageFrame(FrameRewriting.ToFrame(args.From(first)), token);
@@ -324,6 +341,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         Stage(client.Commands.Lookup(args), args, frame, token);
     }
 
+    /// <summary>Handles the handshake with which another node turns this connection into a Raft peer link.</summary>
     private void StagePeer(CommandArgs args)
     {
         if (InboundPeerHandshake.TryAccept(args, client, out InboundPeerHandshake? handshake, out string refusal))
@@ -333,9 +351,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         }
         else
         {
+            // A node that has not started refuses only temporarily, which is not worth logging.
             if (services.Host.Consensus.IsStarted)
             {
-                // a node that has not started refuses only temporarily
                 services.PeerRefusalLog.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
             }
 

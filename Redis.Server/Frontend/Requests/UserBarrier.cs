@@ -3,15 +3,20 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// A read barrier for requests that this node decides without the log: logins, permission errors, administrative
-/// commands and subscriptions. Such a request waits until this node has applied every acknowledged ACL change;
-/// otherwise a lagging node could accept an old password. Accepted reads and writes need no barrier, because they are
-/// checked again in log order (<see cref="OrderedRights"/>). An OOM error waits for the barrier too, because
-/// acknowledged deletions may have freed memory. Network thread only.
+/// One connection's Raft read barrier for requests that this node decides without the log: logins, permission errors,
+/// administrative commands and subscriptions. Such a request waits until this node has applied every acknowledged ACL
+/// change; otherwise a lagging node could accept an old password. Network thread only.
 /// </summary>
 /// <remarks>
-/// Without a leader there is no barrier, and the node uses the users that it has. Operators and other nodes must be
+/// <para>
+/// Accepted reads and writes need no barrier, because their permissions are checked again when they are applied
+/// (<see cref="OrderedRights"/>). An OOM error does wait for the barrier, because deletions that this node has not
+/// applied yet may have freed memory.
+/// </para>
+/// <para>
+/// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
 /// able to log in during an outage.
+/// </para>
 /// </remarks>
 internal sealed class UserBarrier(ClientServices services)
 {
@@ -32,6 +37,7 @@ internal sealed class UserBarrier(ClientServices services)
         if (command.Name is "auth" or "hello")
             return IsClientLogin(args);
 
+        // Requests from other nodes are exempt. PeerUser is set on a connection that has logged in as a node.
         return (command.Has(CommandFlags.Admin) || command.Has(CommandFlags.PubSub)) && session.PeerUser is null
             && command != ConnectionCommands.Peer && !IsClusterUser(session.User);
     }
@@ -39,7 +45,11 @@ internal sealed class UserBarrier(ClientServices services)
     /// <summary>Records where the next request ends in the client's input.</summary>
     public void SetRequestEnd(long end) => _requestEnd = end;
 
-    /// <summary>Requests a barrier for the current request; false if the request must be decided without one.</summary>
+    /// <summary>
+    /// Requests a barrier for the current request. Returns false if an earlier barrier already covers the request, or
+    /// if no barrier can complete now: the node is not serving, there is no leader, or a long script blocks the apply
+    /// thread.
+    /// </summary>
     public bool TryRequest()
     {
         IConsensus consensus = services.Host.Consensus;
@@ -64,25 +74,27 @@ internal sealed class UserBarrier(ClientServices services)
     }
 
     /// <summary>
-    /// Whether AUTH or HELLO has credentials other than those of raft.cluster-user. A peer's login must not wait,
-    /// because the barrier itself needs the connections between peers.
+    /// Whether AUTH or HELLO has credentials other than those of raft.cluster-user, the account with which nodes log in
+    /// to each other. A peer's login must not wait, because the barrier itself needs the connections between peers.
     /// </summary>
     private bool IsClientLogin(CommandArgs args)
     {
-        int user = args.Is(0, "hello"u8) ? 3 : args.Count - 2;
+        // Find the index of the user name in "HELLO version ... AUTH user password" or "AUTH [user] password". It is 0
+        // for AUTH without a user name.
+        int userIndex = args.Is(0, "hello"u8) ? 3 : args.Count - 2;
         if (args.Is(0, "hello"u8))
         {
-            while (user + 1 < args.Count && !args.Is(user - 1, "auth"u8))
-                user++;
+            while (userIndex + 1 < args.Count && !args.Is(userIndex - 1, "auth"u8))
+                userIndex++;
         }
 
-        if (user + 1 >= args.Count)
+        if (userIndex + 1 >= args.Count)
             return false;
 
-        ReadOnlySpan<byte> name = user == 0 ? "default"u8 : args[user];
+        ReadOnlySpan<byte> name = userIndex == 0 ? "default"u8 : args[userIndex];
         return services.Options.PeerCredentials is not { } login
             || !name.SequenceEqual(ByteText.Encode(services.Options.Raft.ClusterUser))
-            || !AclPassword.AreEqual(args[user + 1], ByteText.Encode(login.Password));
+            || !AclPassword.AreEqual(args[userIndex + 1], ByteText.Encode(login.Password));
     }
 
     /// <summary>

@@ -68,6 +68,7 @@ internal sealed class TlsEndpoint
                 .ConfigureAwait(false)
             : throw new IOException($"'{address}' is not an address of the form host:port");
 
+    /// <summary>Reloads the certificates after CONFIG SET. Returns null on success; otherwise the error text.</summary>
     private string? Reconfigure()
     {
         if (!IsEnabled)

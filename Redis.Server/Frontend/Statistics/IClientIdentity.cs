@@ -13,8 +13,8 @@ internal interface IClientIdentity
     string Name { get; }
 
     /// <summary>
-    /// Whether its last MULTI or EXEC was in lower case. Their bytes are not kept, and MONITOR must show them in the
-    /// case that the client used.
+    /// Whether the client's last MULTI or EXEC was in lower case. The bytes of these two requests are not kept, but
+    /// MONITOR must show them as the client spelled them.
     /// </summary>
     bool SentLowerCaseMultiExec { get; }
 

@@ -1,8 +1,9 @@
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Approximates the most costly keys in bounded memory. When the table is full the cheaper half is dropped, so rarely
-/// used keys may be undercounted, while a key with a large share of the total always stays.
+/// Approximates the most costly keys in bounded memory, for the HOTKEYS command. The caller defines the cost, such as
+/// CPU time or bytes. When the table is full, the cheaper half is dropped. Rarely used keys may thus be undercounted,
+/// while a key with a large share of the total always stays.
 /// </summary>
 internal sealed class TopKeys
 {

@@ -3,8 +3,9 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Restores the keys, users, scripts and slots of a backup into the groups of a cluster. A group's clients see either
-/// its previous data or the whole backup.
+/// Restores the keys, users, scripts and hash slots of a backup into the Raft groups (shards) of a cluster. Each group
+/// loads its RDB file beside its current data, and switches over at the end. A group's clients thus see either its
+/// previous data or the whole backup.
 /// </summary>
 /// <param name="request">The destination.</param>
 /// <param name="preflight">Checks the nodes.</param>
@@ -16,7 +17,11 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     public const string AllSlots = "0-16383";
 
     private readonly List<RestoreTarget> _targets = [];
+
+    // The estimated memory that each group of the backup needs, by group id.
     private readonly Dictionary<string, long> _memory = [];
+
+    // The backup's assignment of slots to groups; null if a single group has all slots.
     private SlotPlan? _plan;
     private bool _isDone;
 
@@ -55,17 +60,17 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         _targets.ForEach(target => target.Check());
         stop.ThrowIfCancellationRequested();
 
-        // Assign the slots only after every group has verified its file. If the backup were corrupt, the groups would
-        // keep their old keys, and would need their old slots.
+        // Assign the slots only after every group has verified its file. If the backup is corrupt, the groups keep
+        // their old keys, and so they must keep their old slots too.
         if (_plan is not null)
             Assign(_plan);
 
-        // End the restore in all groups concurrently. A group that has finished propagates the restored users to the
-        // others, which may invalidate this tool's credentials there.
+        // Switch all groups over concurrently. A group that has switched propagates the restored users to the other
+        // groups, which may then reject this tool's credentials.
         Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
-        string[] keys = Task.WhenAll(ending).GetAwaiter().GetResult();
+        string[] keyCounts = Task.WhenAll(ending).GetAwaiter().GetResult();
         _isDone = true;
-        foreach ((RestoreTarget target, string count) in _targets.Zip(keys))
+        foreach ((RestoreTarget target, string count) in _targets.Zip(keyCounts))
             Output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
 
         if (_plan?.Unfinished is [_, ..] moves)
@@ -94,6 +99,9 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         }
     }
 
+    /// <summary>
+    /// Reads the backup, and passes each chunk to a callback. <paramref name="verb"/> labels the progress lines.
+    /// </summary>
     private BackupContents Read(IBackupStore store, string name, string verb,
         Action<BackedUpGroup, ReadOnlyMemory<byte>> onChunk)
     {
@@ -114,17 +122,18 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     /// </summary>
     private void Prepare(BackupContents contents, IReadOnlyList<RestoreDestination> destinations)
     {
-        GroupBootstrapper founding = new(request.Access, Output);
+        GroupBootstrapper bootstrapper = new(request.Access, Output);
         string[] ids = [.. destinations.Select(destination =>
-            destination.NamedNodes.Count > 0 ? founding.EnsureFormed(destination.NamedNodes) : destination.Group!.Id)];
+            destination.NamedNodes.Count > 0 ? bootstrapper.EnsureFormed(destination.NamedNodes)
+                : destination.Group!.Id)];
         IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(request.Access, request.Groups);
         if (groups.Count != ids.Length || !groups.All(group => ids.Contains(group.Id)))
             throw new IOException("the groups of the cluster have changed meanwhile: try again");
 
         _targets.AddRange(ids.Select(id => new RestoreTarget(request.Access, groups.First(group => group.Id == id))));
-        bool isAlone =
+        bool isUnsharded =
             contents.Groups is [var only] && only.Slots is [AllSlots] && _targets[0].Group.Slots is [AllSlots];
-        if (!isAlone)
+        if (!isUnsharded)
         {
             _targets.ForEach(target => target.EnsureSharding());
             _plan = contents.Plan();
@@ -145,6 +154,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         }
     }
 
+    /// <summary>Sends the complete slot assignment to every group.</summary>
     private void Assign(SlotPlan plan)
     {
         IReadOnlyList<string> words = plan.ToReplaceArguments(
@@ -161,6 +171,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     {
         using StringWriter reshardOutput = new();
         MappedGroup target = _targets[moves[0].To].Group;
+        // reshard first resumes every unfinished migration, so naming one slot suffices.
         int exitCode = (context with { Output = reshardOutput, Stop = stop }).Run("reshard",
             [target.Addresses[0], "--slots", $"{moves[0].Slots[0]}", "--to", target.Id, .. request.Access.Arguments]);
         int count = moves.Sum(move => move.Slots.Count);

@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>An alert that is firing, as the cluster page shows it.</summary>
+/// <summary>An alert that is firing, as the server's built-in web page shows it.</summary>
 internal sealed record PageWarning(string Alert, string Severity, string Summary, string Action);
 
 /// <summary>A Prometheus alerting rule.</summary>
@@ -15,8 +15,13 @@ internal sealed record PageWarning(string Alert, string Severity, string Summary
 internal sealed partial record AlertRule(
     string Name, string Severity, string For, string Expression, string Summary, string Action)
 {
-    /// <summary>Expands the summary. The job label has no counterpart on the page, and becomes "the cluster".</summary>
-    /// <param name="values">The text of each placeholder, by the name of its label, or "value".</param>
+    /// <summary>
+    /// Creates the warning for the cluster page (the built-in web page) by filling in the placeholders of
+    /// <see cref="Summary"/>. Prometheus's job label has no value on the page, and becomes "the cluster".
+    /// </summary>
+    /// <param name="values">
+    /// The replacement texts: by label name for {{ $labels.NAME }}, and under the name "value" for {{ $value }}.
+    /// </param>
     public PageWarning Fire(params IReadOnlyList<(string Name, string Text)> values) => new(Name, Severity,
         Placeholder().Replace(Summary, match => values.FirstOrDefault(value => value.Name == match.Groups[1].Value).Text
             ?? (match.Index == 0 ? "The cluster" : "the cluster")),
@@ -47,6 +52,8 @@ internal static class AlertRules
 
     public static IReadOnlyList<AlertRule> All => Rules;
 
+    // raft_role is 3 on a leader, and lower on all other nodes. The "or last_over_time(...) * 0" term counts a node
+    // that has stopped reporting as a non-leader, so that the alert also fires when all nodes are down.
     public static AlertRule NoLeader { get; } = Add(new("RedisRaftNoLeader", Critical, For: "30s",
         "max by (job) (raft_role or last_over_time(raft_role[1d]) * 0) < 3 and on (job) up",
         "{{ $labels.job }} has no leader: it refuses reads and writes",

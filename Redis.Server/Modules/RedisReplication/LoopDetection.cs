@@ -1,8 +1,9 @@
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Keeps a cluster from replicating from itself. Addresses cannot reveal such a loop, because a node has many names, so
-/// the cluster sends its identity in the handshake. A real Redis rejects the option, which is harmless.
+/// Keeps a cluster from replicating from itself with REPLICAOF. Addresses cannot reveal such a loop, because a node has
+/// many names. The cluster therefore sends its identity in the replication handshake, with a REPLCONF option of its
+/// own. A real Redis rejects that option, which is harmless.
 /// </summary>
 internal static class LoopDetection
 {
@@ -22,7 +23,10 @@ internal static class LoopDetection
 
     public static bool IsLoop(string answer) => answer.StartsWith("-LOOP ", StringComparison.Ordinal);
 
-    /// <summary>Whether the sender is this cluster, or the cluster that this one replicates from.</summary>
+    /// <summary>
+    /// Whether accepting the sender of the option as a replica would form a loop. That is so if the sender belongs to
+    /// this cluster, or if it offers the replication stream that this cluster follows (<paramref name="source"/>).
+    /// </summary>
     public static bool LeadsBack(ReadOnlySpan<byte> sender, string clusterId, ReplicationSource? source)
     {
         string[] parts = ByteText.Decode(sender).Split(':', 2);

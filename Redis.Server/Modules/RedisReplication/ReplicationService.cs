@@ -3,7 +3,11 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Redis replication on one node: the link to the upstream Redis, the replicas, and their status.</summary>
+/// <summary>
+/// Classic Redis replication (PSYNC) on one node, as opposed to Raft replication. It covers both directions: the link
+/// to an upstream Redis that the cluster follows with REPLICAOF (the source), and external replicas that follow this
+/// node. It reports the status of both for INFO and ROLE.
+/// </summary>
 internal sealed class ReplicationService : IModuleService, IExternalReplication
 {
     private readonly IConsensus _consensus;
@@ -51,6 +55,10 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     public int CountAcknowledged(long offset, bool isOnDisk) =>
         _replicas.All.Count(replica => replica.Description.HasAcknowledgedOffset(offset, isOnDisk));
 
+    /// <summary>
+    /// Asks the external replicas to acknowledge now. Applying a renewal entry (see <see cref="RenewFeed"/>) adds
+    /// REPLCONF GETACK to their stream.
+    /// </summary>
     public void RequestAcknowledgements()
     {
         if (_replicas.All.Count > 0)
@@ -110,7 +118,8 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     }
 
     /// <summary>
-    /// RAFT.NODE REPLICAS: a follower that has replicas asks the leader to keep producing the replication stream.
+    /// Handles RAFT.NODE REPLICAS. The cluster produces the replication stream only while a lease is renewed. A
+    /// follower that has external replicas sends this command, so that the leader proposes a renewal.
     /// </summary>
     private bool RenewFeed(ClientConnection client, CommandArgs args, RespWriter reply)
     {

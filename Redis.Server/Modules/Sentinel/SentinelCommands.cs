@@ -4,7 +4,8 @@ using System.Text;
 namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
-/// The SENTINEL subcommands with which client libraries discover the master. Every node answers them, on its client
+/// The SENTINEL subcommands with which client libraries discover the master. The Raft leader is reported as the master,
+/// the other members as replicas, and every member as a sentinel. Every node answers these commands, on its client
 /// ports and on sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
 /// </summary>
 internal static class SentinelCommands
@@ -34,6 +35,7 @@ internal static class SentinelCommands
     private static LocalCommand Row(string name, int arity, LocalReplyHandler run) =>
         new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true };
 
+    /// <summary>Wraps a handler whose argument is a master name, and rejects unknown names.</summary>
     private static LocalReplyHandler ForMaster(MasterHandler answer) => (client, args, reply) =>
     {
         string name = Encoding.UTF8.GetString(args[2]);
@@ -119,6 +121,7 @@ internal static class SentinelCommands
         reply.ArrayHeader(others.Length);
         foreach (Raft.Core.Member other in others)
         {
+            // A client that asks on sentinel-port gets the other members' sentinel ports, not their client ports.
             (string, int) address = client.Session.ModulePort is SentinelPort
                 ? view.SentinelOf(other) : ClientPorts.EndpointOf(other.Address, client);
             Write(reply,

@@ -5,16 +5,20 @@ namespace Redis.Server.Tools;
 
 /// <summary>
 /// <c>log verify</c>: checks the metadata, log and snapshot of a data directory, and that they belong together, as a
-/// starting node would. It also accepts the directories of <see cref="RaftNode{TResult}"/>.
+/// starting node would. It also accepts the data directory of a program that embeds the Raft library
+/// (<see cref="RaftNode{TResult}"/>).
 /// </summary>
 internal sealed class DirectoryCheck(string directory, TextWriter output)
 {
+    // The snapshot's file name in a program that embeds the Raft library.
     private const string EmbeddedSnapshot = "raft.snapshot";
     private const string DefaultSnapshot = "dump.rdb";
 
     private static readonly PosixDisk Disk = new();
 
     private Metadata? _identity;
+
+    // The entry just before the log's first entry. The snapshot must reach at least this far.
     private EntryId _logBase;
     private bool _isIntact = true;
 
@@ -28,8 +32,9 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         new DirectoryCheck(directory, output).Run(snapshotName);
 
     /// <summary>
-    /// Guesses dbfilename, which the directory does not record. Files with a suffix after ".rdb" are copies of a
-    /// snapshot, and are ignored.
+    /// Guesses dbfilename, which the directory does not record. Unless a file has a default name, the snapshot is the
+    /// only file that ends in ".rdb" or has an RDB header. Temporary files are ignored, and so are files with a suffix
+    /// after ".rdb", which are copies of a snapshot.
     /// </summary>
     public static string FindSnapshot(string directory)
     {
@@ -133,7 +138,9 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             : $"{Path.GetFileName(path)}: the snapshot up to entry {last} is sound.");
     }
 
-    /// <summary>Parses every value, without keeping any.</summary>
+    /// <summary>
+    /// Parses every value without keeping any, and returns the last log entry that the snapshot covers.
+    /// </summary>
     private EntryId ReadRdbFile(string path)
     {
         // A running node may replace the file meanwhile.

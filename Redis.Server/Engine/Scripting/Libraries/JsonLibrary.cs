@@ -36,8 +36,8 @@ internal sealed class JsonLibrary
     public JsonOptions Options => _options;
 
     /// <summary>
-    /// Implements cjson.decode_array_with_array_mt. Prelude.lua exposes it to scripts once all members of the group
-    /// support it.
+    /// Implements cjson.decode_array_with_array_mt. Prelude.lua exposes it to scripts only once all nodes of the Raft
+    /// group support it, so that replicas do not diverge during a rolling upgrade.
     /// </summary>
     public int DecodeArrayWithMetatable(LuaThread lua) => Switch(lua, "decode_array_with_array_mt",
         () => _options.MarksDecodedArrays, on => _options.MarksDecodedArrays = on);
@@ -69,6 +69,10 @@ internal sealed class JsonLibrary
         return 1;
     }
 
+    /// <summary>
+    /// Implements an integer setting: sets it if an argument is given, and pushes its value. Returns the number of Lua
+    /// results.
+    /// </summary>
     private static int Integer(LuaThread lua, string name, int min, int max, Func<int> get, Action<int> set)
     {
         CheckCount(lua, name, 1);
@@ -77,6 +81,7 @@ internal sealed class JsonLibrary
         return 1;
     }
 
+    /// <summary>Like <see cref="Integer"/>, for an on/off setting.</summary>
     private static int Switch(LuaThread lua, string name, Func<bool> get, Action<bool> set)
     {
         CheckCount(lua, name, 1);
@@ -92,7 +97,10 @@ internal sealed class JsonLibrary
             throw LuaErrorException.Argument(most + 1, name, "found too many arguments");
     }
 
-    /// <summary>Reads a boolean or an option name and returns its index (lua-cjson's json_enum_option).</summary>
+    /// <summary>
+    /// Reads a boolean or an option name and returns its index (lua-cjson's json_enum_option). Without an argument,
+    /// returns <paramref name="absent"/>.
+    /// </summary>
     private static int Choice(LuaThread lua, string function, int absent, params ReadOnlySpan<string> names)
     {
         if (lua.IsNoneOrNil(1))

@@ -19,8 +19,9 @@ internal static class LuaArguments
         lua.TryNumber(index, out double value) ? value : throw LuaErrorException.Type(lua, index, function, "number");
 
     /// <summary>
-    /// Charges instructions for serializing a table, so that a table with several references to itself cannot keep the
-    /// encoder running indefinitely.
+    /// Called by an encoder for each table that it serializes. Counts the work against the script's instruction limit,
+    /// and throws if that limit is reached or the output so far (<paramref name="written"/> bytes) is too large.
+    /// Otherwise a table with several references to itself could keep the encoder running indefinitely.
     /// </summary>
     public static void ChargeTable(LuaMachine machine, LuaThread lua, int written)
     {
@@ -47,6 +48,8 @@ internal static class LuaNumbers
             return "-nan";
         if (double.IsInfinity(value))
             return value > 0 ? "inf" : "-inf";
+        // The fast path: an integer that fits in the given digits. Negative zero is excluded, because it keeps its
+        // sign.
         if (value == Math.Floor(value) && Math.Abs(value) < PowersOfTen[Math.Min(digits, 14)]
             && (value != 0 || !double.IsNegative(value)))
         {
@@ -65,6 +68,7 @@ internal static class LuaNumbers
     /// <param name="destination">Receives the text.</param>
     public static int FormatArgument(double value, bool isShort, Span<byte> destination)
     {
+        // Whole numbers are written as integers, within the range in which the chosen format has no exponent.
         if (value == Math.Floor(value)
             && (isShort ? Math.Abs(value) <= 1L << 62
                 : Math.Abs(value) < 1e17 && (value != 0 || !double.IsNegative(value))))

@@ -3,14 +3,15 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// Allocates tables, functions and coroutines at deterministic addresses. When such an object is used as a table key,
-/// Lua hashes the low 32 bits of its address, so with a normal allocator the order of pairs() and the timing of table
-/// growth would differ between replicas. Here each script allocates sequentially from a 4 GiB-aligned window, which
-/// gives its objects the same low 32 bits on every replica.
+/// Allocates Lua tables, functions and coroutines at deterministic addresses. When such an object is used as a table
+/// key, Lua hashes the low 32 bits of its address. With a normal allocator, the order of pairs() and the timing of
+/// table growth would therefore differ between replicas. Here each script allocates sequentially from the start of a
+/// window (a 4 GiB-aligned range of addresses), which gives its objects the same low 32 bits on every replica.
 /// </summary>
 /// <remarks>
-/// Addresses are not reused within a script, because reuse would depend on the garbage collector. Chunks without live
-/// objects are returned to the operating system. A window reserves address space only, not memory.
+/// Addresses are not reused within a script, because reuse would depend on the garbage collector. A window reserves
+/// address space only. Memory is committed in chunks of 64 KiB, and a chunk without live objects is returned to the
+/// operating system.
 /// </remarks>
 internal sealed unsafe partial class ObjectSpace : IDisposable
 {
@@ -35,8 +36,8 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
     public bool IsActive { get; set; } = true;
 
     /// <summary>
-    /// Reserves the address space. Returns null except on 64-bit Linux; the order of object keys can then differ
-    /// between replicas.
+    /// Reserves the address space. This works only on 64-bit Linux. Elsewhere it returns null, and the order of object
+    /// keys can differ between replicas.
     /// </summary>
     public static ObjectSpace? TryReserve()
     {
@@ -69,6 +70,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
     /// <summary>Allocates an object. Returns 0 if no window has space.</summary>
     public nint Allocate(long size)
     {
+        // Align to 8 bytes, and start a new chunk if the object would cross a chunk boundary.
         size = (size + 7) & ~7L;
         Window window = _windows[_current];
         if (window.Next % ChunkSize + size > ChunkSize)
@@ -105,6 +107,8 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         Window window = _windows[number];
         int chunk = (int)(offset % WindowSize / ChunkSize);
         window.Living--;
+        // Return an empty chunk's memory, unless the current script still allocates from that chunk. Chunk 0 is kept,
+        // because every script starts there.
         bool isFilled = number != _current || (chunk + 1) * ChunkSize <= window.Next;
         if (--window.Chunks[chunk] == 0 && isFilled && chunk > 0)
             _ = Advise(Address(number, chunk * ChunkSize), (nuint)ChunkSize, Advice.DoNotNeed);
@@ -113,6 +117,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
 
     public void Dispose() => _ = Unmap(_mapping, Length);
 
+    /// <summary>The size of the mapping. One extra window leaves space to align its start.</summary>
     private static nuint Length => unchecked((nuint)((Windows + 1) * WindowSize));
 
     private nint Address(int window, long offset) => (nint)(_start + window * WindowSize + offset);

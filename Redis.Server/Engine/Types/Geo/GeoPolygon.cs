@@ -10,7 +10,8 @@ internal sealed class GeoPolygon(GeoPoint[] vertices)
         vertices.Max(static vertex => vertex.Longitude), vertices.Max(static vertex => vertex.Latitude));
 
     /// <summary>
-    /// The point that distances are measured from: the direction of the vertices' mean on the sphere.
+    /// The point that distances are measured from. It is the mean of the vertices as 3D unit vectors, projected back
+    /// onto the sphere.
     /// </summary>
     public GeoPoint Centre()
     {
@@ -34,6 +35,7 @@ internal sealed class GeoPolygon(GeoPoint[] vertices)
         GeoPoint previous = vertices[^1];
         foreach (GeoPoint vertex in vertices)
         {
+            // The ray runs east. It can cross only an edge whose ends lie on opposite sides of the point's latitude.
             if (vertex.Latitude > point.Latitude != previous.Latitude > point.Latitude)
             {
                 double offset = (previous.Longitude - vertex.Longitude) * (point.Latitude - vertex.Latitude)

@@ -19,9 +19,9 @@ internal ref struct GeoQuery
     private readonly CommandContext _context;
     private readonly CommandArgs _args;
     private readonly GeoQueryKind _kind;
-    private readonly SortedSetValue? _source;
+    private readonly SortedSetValue? _source; // the set to search; null if its key does not exist
     private GeoPoint _centre;
-    private double _width;
+    private double _width; // for a circle, the radius
     private double _height;
     private bool _isFromMember;
     private bool _isFromPoint;
@@ -37,7 +37,7 @@ internal ref struct GeoQuery
         _source = source;
     }
 
-    /// <summary>The index of the destination key among the arguments, or 0.</summary>
+    /// <summary>The index of the destination key among the arguments; 0 if the results are not stored.</summary>
     public int StoreKeyIndex { get; private set; }
 
     /// <summary>Whether distances are stored, not positions.</summary>
@@ -69,6 +69,7 @@ internal ref struct GeoQuery
 
     private readonly bool IsSearch => _kind is GeoQueryKind.Search or GeoQueryKind.SearchStore;
 
+    /// <summary>Whether the command accepts the options STORE key and STOREDIST key.</summary>
     private readonly bool MayStore => _kind is GeoQueryKind.Radius or GeoQueryKind.RadiusByMember;
 
     /// <summary>Parses the arguments. Returns false after replying with an error.</summary>
@@ -79,6 +80,7 @@ internal ref struct GeoQuery
         return query.TryReadFixed(out int next) && query.TryReadOptions(next) && query.Check();
     }
 
+    /// <summary>Parses the positional arguments. <paramref name="next"/> is the index of the first option.</summary>
     private bool TryReadFixed(out int next)
     {
         switch (_kind)
@@ -113,6 +115,9 @@ internal ref struct GeoQuery
         return true;
     }
 
+    /// <summary>
+    /// Parses an option without operands. Returns false, without a reply, if the word is no such option.
+    /// </summary>
     private bool TryReadFlag(ReadOnlySpan<byte> word)
     {
         if (Ascii.EqualsIgnoreCase(word, "withdist"u8))
@@ -144,7 +149,7 @@ internal ref struct GeoQuery
             && (Ascii.EqualsIgnoreCase(word, "store"u8) || Ascii.EqualsIgnoreCase(word, "storedist"u8)))
         {
             StoreKeyIndex = at + 1;
-            StoresDistance = word.Length > 5;
+            StoresDistance = word.Length > 5; // STOREDIST rather than STORE
             return 2;
         }
 

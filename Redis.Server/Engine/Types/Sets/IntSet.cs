@@ -8,6 +8,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal struct IntSet
 {
+    // The header holds the width of a value in bytes (4 bytes) and the count (4 bytes), both little-endian.
     private const int HeaderSize = 8;
 
     private byte[] _array;
@@ -121,12 +122,15 @@ internal struct IntSet
         values[((at + 1) * width)..(count * width)].CopyTo(values[(at * width)..]);
         SetCount(count - 1);
         int size = HeaderSize + (count - 1) * width;
+        // Shrink the array if the unused space exceeds half the size, plus 64 bytes.
         if (size + 64 + size / 2 < _capacity)
             MoveTo(CapacityFor(size));
         return true;
     }
 
-    /// <summary>Moves the intset from a shared array to its own.</summary>
+    /// <summary>
+    /// If the intset lies in a shared array, where its offset is always positive, moves it to its own array.
+    /// </summary>
     public void Detach()
     {
         if (_start > 0)
@@ -198,5 +202,6 @@ internal struct IntSet
         this = new IntSet(own);
     }
 
+    /// <summary>Adds an eighth of spare capacity, and rounds up to a multiple of 8 bytes.</summary>
     private static int CapacityFor(int size) => (size + size / 8 + 7) & ~7;
 }

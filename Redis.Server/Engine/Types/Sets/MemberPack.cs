@@ -3,7 +3,8 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// The members of a small set in a listpack, which needs far less memory than a hash table (a tenth, for three
 /// members). As in a <see cref="HashTable{TItem}"/>, a new member is appended and the last member fills the gap of a
-/// removed one. Both encodings thus have the same order, and replicas pick the same random members whichever they use.
+/// removed one. Both encodings thus have the same order, so replicas pick the same random members even if their
+/// encodings differ.
 /// </summary>
 internal struct MemberPack
 {
@@ -12,7 +13,8 @@ internal struct MemberPack
 
     private ListPack _pack;
 
-    // Caches the last lookup, because members are usually accessed in order.
+    // The index and listpack position of the last lookup, cached because members are usually accessed in order.
+    // _position is ListPack.None if nothing is cached.
     private int _index;
     private int _position;
 
@@ -28,6 +30,7 @@ internal struct MemberPack
 
     public PackedElement this[int index] => _pack[Seek(index)];
 
+    /// <summary>If the listpack lies in a shared array, moves it to its own array.</summary>
     public void Detach() => _pack.Detach();
 
     public readonly bool Contains(ReadOnlySpan<byte> member) => Find(member) != ListPack.None;
@@ -58,6 +61,7 @@ internal struct MemberPack
         int last = _pack.Last;
         if (position != last)
         {
+            // Copy the member first, because its bytes lie in the listpack that Replace modifies.
             PackedElement moved = _pack[last];
             Span<byte> text = moved.Text.Length <= ShortMember
                 ? stackalloc byte[ShortMember] : new byte[moved.Text.Length];

@@ -10,10 +10,14 @@ internal sealed class SetValue : RedisObject
 {
     private const int MaxIntegers = 1 << 30;
 
+    // The encoding: a hash table if _table is set; otherwise a listpack (_members) if _isPacked; otherwise an intset
+    // (_integers).
     private bool _isPacked;
     private IntSet _integers;
     private MemberPack _members;
     private Dict<ValueTuple>? _table;
+
+    // The heap bytes of the members in _table.
     private long _memberBytes;
 
     /// <summary>An empty set with the encoding that its first members need (Redis's setTypeCreate).</summary>
@@ -45,6 +49,7 @@ internal sealed class SetValue : RedisObject
 
     public override int Count => _table?.Count ?? (_isPacked ? _members.Count : _integers.Count);
 
+    /// <summary>An estimate, in which 96 bytes stand for this object itself.</summary>
     public override long MemoryBytes => 96 + (_table == null
         ? HeapSize.Array(_isPacked ? _members.Pack.Capacity : _integers.Capacity)
         : _table.TableBytes + _memberBytes);
@@ -100,7 +105,10 @@ internal sealed class SetValue : RedisObject
             ConvertToTable();
     }
 
-    /// <summary>Switches between the listpack and hash table encodings.</summary>
+    /// <summary>
+    /// Switches between the listpack and hash table encodings. Loading a snapshot uses this to restore the encoding
+    /// that the set had when it was saved.
+    /// </summary>
     public void ToggleEncoding()
     {
         if (_table is not { } table)
@@ -158,7 +166,10 @@ internal sealed class SetValue : RedisObject
             _integers.Remove(_integers[index]);
     }
 
-    /// <summary>One step of SSCAN. An intset or listpack is returned whole.</summary>
+    /// <summary>
+    /// One step of SSCAN: adds member indexes to <paramref name="found"/>, and returns the next cursor (0 at the end).
+    /// An intset or listpack is returned whole.
+    /// </summary>
     public ulong Scan(ulong cursor, List<int> found)
     {
         if (_table != null)
@@ -169,8 +180,8 @@ internal sealed class SetValue : RedisObject
     }
 
     /// <summary>
-    /// One step of SSCAN with the cursor values of release 0.1.0 of this server, where every set but an intset is a
-    /// hash table.
+    /// Like <see cref="Scan"/>, but with the cursor values of release 0.1.0 of this server. That release stores every
+    /// set but an intset as a hash table, so a listpack is scanned through a temporary table.
     /// </summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
@@ -194,8 +205,13 @@ internal sealed class SetValue : RedisObject
         return clone;
     }
 
+    /// <summary>Returns a copy for a snapshot. A hash table is shared copy-on-write.</summary>
     public override RedisObject Freeze() => _table == null ? Clone() : new SetValue { _table = _table.Freeze() };
 
+    /// <summary>
+    /// Returns the bytes to store inline in the key's record (the slice of a shared array that holds a key and its
+    /// small value). A hash table is never stored inline, and returns the default.
+    /// </summary>
     public override PackedValue Pack() =>
         _table != null ? default
         : _isPacked ? new PackedValue(RecordKind.Set, _members.Pack.Bytes)
@@ -219,6 +235,7 @@ internal sealed class SetValue : RedisObject
             yield return AddMember(ref digest.Value, index);
     }
 
+    /// <summary>Adds one member to the digest, and returns the number of bytes hashed.</summary>
     private int AddMember(ref Digest digest, int index)
     {
         Digest member = default;

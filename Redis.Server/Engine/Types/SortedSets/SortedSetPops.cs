@@ -26,6 +26,7 @@ internal static class SortedSetPops
         pop = default;
         if (!context.TryInteger(args[at], 1, long.MaxValue, out long keys, "ERR numkeys should be greater than 0"u8))
             return false;
+        // The index of the MIN or MAX argument; 0 if the keys leave no argument for it.
         int endIndex = keys >= args.Count - at - 1 ? 0 : at + (int)keys + 1;
         bool isMax = endIndex > 0 && args.Is(endIndex, "max"u8);
         if (endIndex == 0 || (!isMax && !args.Is(endIndex, "min"u8)))
@@ -108,6 +109,10 @@ internal static class SortedSetPops
         PopEntries(context, args[1], set, isMax, popped, isNested);
     }
 
+    /// <summary>
+    /// Removes members and writes them with their scores to the reply. With <paramref name="isNested"/>, each member
+    /// and its score form an array of their own.
+    /// </summary>
     private static void PopEntries(CommandContext context, ReadOnlySpan<byte> key, SortedSetValue set, bool isMax,
         int count, bool isNested)
     {

@@ -7,8 +7,9 @@ namespace Redis.Server.Engine;
 internal static class StreamClaimWait
 {
     /// <summary>
-    /// Returns the earliest time at which a pending entry can be claimed, assuming that no XCLAIM sets an earlier
-    /// delivery time. If an entry can be claimed now, <paramref name="key"/> is its stream. Has no side effects.
+    /// Returns the earliest time at which a pending entry can be claimed, or long.MaxValue if the command has no CLAIM.
+    /// It assumes that no XCLAIM backdates a delivery. If an entry can be claimed now, <paramref name="key"/> is the
+    /// key of its stream; otherwise it is empty. Has no side effects.
     /// </summary>
     public static long NextTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key)
     {
@@ -19,6 +20,7 @@ internal static class StreamClaimWait
         long next = SaturatingAdd(context.Now, read.MinIdle);
         for (int i = 0; i < read.KeyCount; i++)
         {
+            // CLAIM applies only to the streams that are read with the id ">".
             if (args[read.FirstId + i] is not [(byte)'>']
                 || context.Databases[database].Peek(args[read.FirstKey + i]).Object is not StreamValue stream
                 || stream.FindGroup(args[read.Group]) is not { } group)

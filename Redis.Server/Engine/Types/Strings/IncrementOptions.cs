@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>The options of INCREX. Each may occur at most once.</summary>
+/// <summary>
+/// The options of INCREX, which increments a number within optional bounds and sets its expiry. Each option may occur
+/// at most once.
+/// </summary>
 internal ref struct IncrementOptions
 {
     private ReadOnlySpan<byte> _lowest;
@@ -10,7 +13,7 @@ internal ref struct IncrementOptions
     private bool _hasIncrement;
     private ExpiryArgument _expiry;
 
-    /// <summary>BYFLOAT: by <see cref="Float"/>, not by <see cref="Integer"/>.</summary>
+    /// <summary>BYFLOAT: whether the increment is <see cref="Float"/> rather than <see cref="Integer"/>.</summary>
     public bool IsFloat { get; private set; }
 
     public long Integer { get; private set; }
@@ -101,6 +104,9 @@ internal ref struct IncrementOptions
         return false;
     }
 
+    /// <summary>
+    /// Parses an option without an operand. Returns false if the word is none, or is not allowed here.
+    /// </summary>
     private bool TryFlag(CommandArgs args, int i)
     {
         if (!Saturates && args.Is(i, "saturate"u8))
@@ -112,6 +118,10 @@ internal ref struct IncrementOptions
         return false;
     }
 
+    /// <summary>
+    /// Parses an option with an operand. On false, <paramref name="hasFailed"/> says whether an error reply has already
+    /// been written; otherwise the option is unknown or not allowed here.
+    /// </summary>
     private bool TryOperand(CommandContext context, CommandArgs args, int i, out bool hasFailed)
     {
         hasFailed = false;

@@ -29,7 +29,7 @@ internal ref struct SetOptions
 
     public bool Persist { get; private set; }
 
-    /// <summary>The condition on the previous value.</summary>
+    /// <summary>The condition on the previous value, such as IFEQ.</summary>
     public ValueCondition Condition { get; private set; }
 
     public ExpiryArgument Expiry { get; private set; }
@@ -72,18 +72,21 @@ internal ref struct SetOptions
         return true;
     }
 
+    /// <summary>
+    /// Parses an option without an operand. Returns false if the word is none, or is not allowed here.
+    /// </summary>
     private bool TryFlag(CommandArgs args, int i)
     {
-        bool sets = _caller != CallKind.GetEx;
-        if (sets && !IfPresent && args.Is(i, "nx"u8))
+        bool writesValue = _caller != CallKind.GetEx;
+        if (writesValue && !IfPresent && args.Is(i, "nx"u8))
             return IfAbsent = true;
-        if (sets && !IfAbsent && args.Is(i, "xx"u8))
+        if (writesValue && !IfAbsent && args.Is(i, "xx"u8))
             return IfPresent = true;
-        if (sets && _caller != CallKind.MSetEx && args.Is(i, "get"u8))
+        if (writesValue && _caller != CallKind.MSetEx && args.Is(i, "get"u8))
             return ReturnOld = true;
-        if (sets && !Expiry.IsSpecified && args.Is(i, "keepttl"u8))
+        if (writesValue && !Expiry.IsSpecified && args.Is(i, "keepttl"u8))
             return KeepExpiry = true;
-        if (!sets && !Expiry.IsSpecified && args.Is(i, "persist"u8))
+        if (!writesValue && !Expiry.IsSpecified && args.Is(i, "persist"u8))
             return Persist = true;
         return false;
     }

@@ -1,6 +1,10 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Describes and prunes the log archive in a store, by the names of its files.</summary>
+/// <summary>
+/// Lists the log archive (the files for point-in-time restores), and finds its obsolete files. Each Raft group archives
+/// segments, which are ranges of log entries, and base snapshots, from which a replay can start. Only the file names
+/// are needed: they hold the first and last index (First, Last) and the timestamps of those entries (From, To).
+/// </summary>
 internal static class ArchiveCatalog
 {
     /// <summary>
@@ -41,23 +45,26 @@ internal static class ArchiveCatalog
         return ranges;
     }
 
-    /// <summary>The files of a cluster that its oldest retained backup makes unnecessary.</summary>
-    /// <param name="files">The archive of all clusters.</param>
+    /// <summary>The archive files of one cluster that its oldest retained backup makes unnecessary.</summary>
+    /// <param name="files">All archive files in the store, which may include those of other clusters.</param>
     /// <param name="oldest">The log position of each group in the oldest retained backup, by short group id.</param>
     /// <param name="removed">Groups that are no longer part of the cluster.</param>
     public static IEnumerable<ArchiveName> Obsolete(
         IEnumerable<ArchiveName> files, IReadOnlyDictionary<string, LogPoint> oldest, IReadOnlySet<string> removed)
     {
-        long time = oldest.Values.Min(point => point.Time);
+        long backupTime = oldest.Values.Min(point => point.Time);
         foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group))
         {
-            // Keep the newest file. A new leader looks for it, and would otherwise start the archive from scratch.
+            // Keep the newest file. A new leader continues the archive from that file, and would otherwise start from
+            // scratch.
             long newest = group.Max(file => file.Last);
             bool isInBackup = oldest.TryGetValue(group.Key, out LogPoint point);
             foreach (ArchiveName file in group)
             {
+                // A group in the oldest backup no longer needs the files that this backup covers. The files of a
+                // removed group are obsolete together, once all of them are older than the backup.
                 if (isInBackup ? file.Last <= point.Index && file.To <= point.Time && file.Last < newest
-                    : removed.Contains(group.Key) && group.All(other => other.To < time))
+                    : removed.Contains(group.Key) && group.All(other => other.To < backupTime))
                 {
                     yield return file;
                 }

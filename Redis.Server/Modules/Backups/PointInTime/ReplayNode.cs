@@ -6,14 +6,15 @@ using Redis.Server.Tools;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// An isolated node that is fed entries as a follower is fed by its leader. Entries are applied by the same code as in
-/// the cluster, and the node compacts its log by itself, so memory and disk use do not grow with the length of a
-/// replay.
+/// Replays archived log entries for a point-in-time restore. It runs a node without network connections, and sends it
+/// the entries in AppendEntries requests, as a leader would. Entries are thus applied by the same code as in the
+/// cluster. The node compacts its log by itself, so memory and disk use do not grow with the length of a replay.
 /// </summary>
 internal sealed class ReplayNode : IDisposable
 {
     /// <summary>
-    /// The snapshot's name in the directory: first the base, and after <see cref="Finish"/> the result.
+    /// The snapshot's file name in the directory. At first the file is the base snapshot, from which the replay starts.
+    /// After <see cref="Finish"/> it holds the result.
     /// </summary>
     public const string SnapshotName = "dump.rdb";
 
@@ -31,13 +32,15 @@ internal sealed class ReplayNode : IDisposable
     private readonly IReadOnlyList<ServerModule> _modules;
     private readonly CancellationToken _stop;
     private readonly List<LogEntry> _batch = [];
+
+    // The last index of each batch that was sent, but may not be applied yet.
     private readonly Queue<long> _unapplied = new();
     private long _batchBytes;
     private EntryId _sent;
 
     /// <param name="context">Creates the node.</param>
     /// <param name="directory">Holds the base snapshot, unless the replay begins with the first entry.</param>
-    /// <param name="groupId">The group's full id.</param>
+    /// <param name="groupId">The id of the Raft group whose log is replayed.</param>
     /// <param name="start">The snapshot's last entry.</param>
     /// <param name="stop">Cancels the replay.</param>
     public ReplayNode(ToolContext context, string directory, string groupId, EntryId start, CancellationToken stop)
@@ -71,7 +74,9 @@ internal sealed class ReplayNode : IDisposable
     }
 
     /// <summary>Applies all entries and writes the snapshot.</summary>
-    /// <returns>The groups that shared the slots at that moment; null if this group was alone.</returns>
+    /// <returns>
+    /// The shard groups and their hash slots as of the last entry; null if the cluster was not sharded.
+    /// </returns>
     public ITopology? Finish()
     {
         Send();
@@ -103,8 +108,8 @@ internal sealed class ReplayNode : IDisposable
     }
 
     /// <summary>
-    /// Waits until an index is applied. Returns early if applying stalls, because a script may be waiting for an entry
-    /// that has not been sent yet.
+    /// Waits until an index is applied. Applying a script can depend on a later log entry, which may not have been sent
+    /// yet. To avoid a deadlock, the wait therefore also ends when applying stalls.
     /// </summary>
     private void WaitForApply(long index)
     {

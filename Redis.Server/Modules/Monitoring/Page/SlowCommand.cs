@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>A slow log entry as the page shows it. It omits all values, because the page requires no login.</summary>
+/// <summary>
+/// A slow log entry as the server's built-in web page shows it. It omits all values, because the page requires no
+/// login.
+/// </summary>
 /// <param name="Time">When the command finished, in Unix seconds.</param>
 /// <param name="Microseconds">Its duration.</param>
 /// <param name="Name">Its full name, such as "sort" or "config|set".</param>
@@ -10,8 +13,9 @@ internal sealed record SlowCommand(long Time, long Microseconds, string Name, st
     private const int MaxCount = 10;
 
     /// <summary>
-    /// Selects the latest commands of this node's own clients. It skips the writes of other nodes' clients, which every
-    /// node would report, as well as calls made by scripts and RAFT.* commands.
+    /// Selects the latest commands of this node's own clients. Replicated writes of other nodes' clients have no
+    /// address, and are skipped because every node would report them. Calls made by scripts and RAFT.* commands are
+    /// skipped too.
     /// </summary>
     public static IReadOnlyList<SlowCommand> LatestOf(IEnumerable<SlowLogEntry> entries, CommandTable table) =>
     [
@@ -22,6 +26,7 @@ internal sealed record SlowCommand(long Time, long Microseconds, string Name, st
 
     private static SlowCommand Of(SlowLogEntry entry, CommandTable table)
     {
+        // Finding the key needs CommandArgs, so encode the arguments as a request and parse it.
         using RespWriter frame = new();
         frame.ArrayHeader(entry.Arguments.Count);
         foreach (byte[] argument in entry.Arguments)

@@ -1,9 +1,11 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>The phase of an external replica's connection.</summary>
+/// <summary>
+/// The phase of an external replica: a Redis server or tool that replicates from this node with PSYNC.
+/// </summary>
 internal enum ReplicaState
 {
-    /// <summary>It waits for a snapshot, or for the node to catch up.</summary>
+    /// <summary>The replica waits for a snapshot to be taken, or for this node to catch up.</summary>
     Waiting,
 
     /// <summary>It is receiving the RDB file.</summary>
