@@ -6,6 +6,7 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class AcknowledgedEntries
 {
+    // Keyed by node id and data directory id (StoreId), so a node with a wiped disk does not inherit a record.
     private readonly Dictionary<(int Id, long StoreId), EntryId> _entries = [];
 
     public EntryId LastAcknowledgedBy(Member member) => _entries.GetValueOrDefault((member.Id, member.StoreId));

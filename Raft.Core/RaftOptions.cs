@@ -25,12 +25,16 @@ public sealed record RaftOptions
     public TimeSpan HeartbeatInterval { get; init; } = TimeSpan.FromMilliseconds(200);
 
     /// <summary>
-    /// The heartbeat interval after nothing has been read or written for an election timeout (quiescence). Each
-    /// follower agrees to it first, so it may far exceed the election timeout and may differ between servers; a
-    /// follower of a release without this option keeps getting normal heartbeats. A failed leader is detected at once
-    /// if the host calls <see cref="RaftServer.PeerDisconnected"/>, and otherwise within this interval plus a few
-    /// election timeouts, or when a follower has a read. Default 0, which disables quiescence.
+    /// A longer heartbeat interval for an idle cluster (quiescence), used after nothing has been read or written for an
+    /// election timeout. Default 0, which disables quiescence.
     /// </summary>
+    /// <remarks>
+    /// The leader announces the interval, and slows down only for followers that have acknowledged it. The interval may
+    /// therefore far exceed the election timeout, and may differ between servers. Followers of an older release keep
+    /// getting normal heartbeats. If an idle leader fails, a follower notices at once when its host calls
+    /// <see cref="RaftServer.PeerDisconnected"/>. Otherwise it notices when it has a read to serve, or at the latest
+    /// after this interval plus a few election timeouts.
+    /// </remarks>
     public TimeSpan IdleHeartbeatInterval { get; init; }
 
     /// <summary>
@@ -41,7 +45,9 @@ public sealed record RaftOptions
     /// <summary>The most non-empty AppendEntries requests in flight to one peer. 1 or more, default 2.</summary>
     public int MaxAppendsInFlight { get; init; } = 2;
 
-    /// <summary>Payload bytes in one AppendEntries, unless its only entry has more. 1 or more, default 2 MiB.</summary>
+    /// <summary>
+    /// The most payload bytes in one AppendEntries. A larger entry is sent alone. 1 or more, default 2 MiB.
+    /// </summary>
     public long MaxAppendBytes { get; init; } = 2 * 1024 * 1024;
 
     /// <summary>Entries in one AppendEntries. 1 or more, default 65536.</summary>
@@ -55,8 +61,8 @@ public sealed record RaftOptions
 
     /// <summary>
     /// The most payload bytes that may wait at the leader to be committed and passed to the state machine. Beyond it,
-    /// proposals are rejected as <see cref="ProposeResult.Overloaded"/>, but one is always accepted when nothing is
-    /// waiting. 0 or more, default 1 GiB.
+    /// proposals are rejected as <see cref="ProposeResult.Overloaded"/>, but a proposal of any size passes this limit
+    /// when nothing is waiting. 0 or more, default 1 GiB.
     /// </summary>
     public long MaxUncommittedBytes
     {
@@ -116,7 +122,9 @@ public sealed record RaftOptions
     /// <summary>The greatest <see cref="Priority"/>.</summary>
     public const int HighestPriority = 100;
 
-    /// <summary>Returns a copy with a host's own defaults for the limits that were not set explicitly.</summary>
+    /// <summary>
+    /// Returns a copy in which the given values replace the two limits, unless those were set explicitly.
+    /// </summary>
     /// <param name="maxEntryBytes">The default of <see cref="MaxEntryBytes"/>.</param>
     /// <param name="maxUncommittedBytes">The default of <see cref="MaxUncommittedBytes"/>.</param>
     public RaftOptions WithDefaultLimits(long maxEntryBytes, long maxUncommittedBytes) => this with

@@ -28,6 +28,7 @@ internal sealed class RaftState
 
     public int NodeId { get; }
 
+    /// <summary>The random id of this server's data directory. A wiped disk gets a new id.</summary>
     public long StoreId { get; }
 
     public IRaftLog Log { get; }
@@ -54,9 +55,9 @@ internal sealed class RaftState
     public AcknowledgedEntries AcknowledgedEntries { get; } = new();
 
     /// <summary>
-    /// An entry that this server acknowledged but no longer has, because it was restored from an older copy of its
-    /// data. Until it has caught up, it does not campaign and votes as if its log still ended with this entry (Raft
-    /// paper, section 5.4.1). Otherwise it could elect a leader that lacks a committed entry.
+    /// An entry that this server acknowledged but no longer has, because the server was restored from an older copy of
+    /// its data. Until the server has caught up, it does not campaign, and it votes as if its log still ended with this
+    /// entry (Raft paper, section 5.4.1). Otherwise it could elect a leader that lacks a committed entry.
     /// </summary>
     public EntryId LostEntry { get; private set; }
 
@@ -82,7 +83,10 @@ internal sealed class RaftState
     /// <summary>The received snapshot that the host is installing. No entries are applied meanwhile.</summary>
     public RaftSnapshot? Installing { get; set; }
 
-    /// <summary>Whether the state machine is faulty. No entries are applied until a snapshot has replaced it.</summary>
+    /// <summary>
+    /// Whether the host has declared the state machine's state faulty, for example because it has diverged from the
+    /// other servers'. No entries are applied until a snapshot has replaced the state.
+    /// </summary>
     public bool NeedsSnapshot { get; set; }
 
     public ConfigurationHistory Configurations { get; private set; } = null!;
@@ -113,7 +117,10 @@ internal sealed class RaftState
     /// <summary>Whether a message from the leader arrived since the last tick.</summary>
     public bool HeardLeader { get; private set; }
 
-    /// <summary>The heartbeat interval that an idle leader announced. It extends the election timeout.</summary>
+    /// <summary>
+    /// The longer heartbeat interval that the leader has announced because the cluster is idle; otherwise zero. It is
+    /// added to the election timeout.
+    /// </summary>
     public TimeSpan QuietFor { get; set; }
 
     /// <summary>Whether the idle leader may have failed, so that this follower probes it.</summary>
@@ -129,8 +136,8 @@ internal sealed class RaftState
     public TimeSpan StalledUntil { get; set; }
 
     /// <summary>
-    /// Whether this server may start an election. A server whose removal is not yet committed may do so without
-    /// counting its own vote, because it may be the only one whose log can win (thesis, section 4.2.2).
+    /// Whether this server may start an election. That includes a server whose removal is not committed yet, because
+    /// its log may be the only one that can win. Such a server does not count its own vote (thesis, section 4.2.2).
     /// </summary>
     public bool MayCampaign =>
         (IsVoter || (Configurations.LatestIndex > Committed && IsVoterIn(Configurations.Previous)))
@@ -222,8 +229,9 @@ internal sealed class RaftState
     }
 
     /// <summary>
-    /// Advances the clock. A contact during the tick counts from the end of the tick, so that a pause of the host is
-    /// not mistaken for a silent leader and the leader's lease is not cut short.
+    /// Advances the clock. A leader's message that arrived during the tick is dated at the end of the tick. Otherwise a
+    /// long pause of this process would look like a silent leader, and this server could vote for another candidate
+    /// while the leader still holds its lease.
     /// </summary>
     public void Tick(TimeSpan elapsed)
     {
@@ -255,7 +263,7 @@ internal sealed class RaftState
 
     public TimeSpan RandomUpTo(TimeSpan limit) => new(Random.NextInt64(limit.Ticks + 1));
 
-    /// <summary>Appends an entry of this leader's term.</summary>
+    /// <summary>On the leader, creates an entry in the current term and appends it.</summary>
     public EntryId AppendOwn(EntryType type, ReadOnlyMemory<byte> payload)
     {
         LogEntry entry = new(new EntryId(Term, Log.Last.Index + 1), type, Math.Max(Time, LastEntryTime), payload);
@@ -320,13 +328,19 @@ internal sealed class RaftState
             AdoptTerm(Term, Leader); // this term's vote may be lost too, so prevent a second one
     }
 
-    /// <summary>Clears <see cref="LostEntry"/> once the durable, verified log has reached it again.</summary>
+    /// <summary>
+    /// Clears <see cref="LostEntry"/> once the log has reached it again. The log must be durable, and known to match
+    /// the leader's, up to <paramref name="index"/>.
+    /// </summary>
     public void ClearLostEntry(long index)
     {
         if (LostEntry != EntryId.None && index >= Log.Base.Index && new EntryId(Log.TermAt(index), index) >= LostEntry)
             LostEntry = EntryId.None;
     }
 
+    /// <summary>
+    /// Whether the log has an entry with this index and term. Its base (the last compacted entry) counts.
+    /// </summary>
     public bool Holds(EntryId id) =>
         id.Index >= Log.Base.Index && id.Index <= Log.Last.Index && Log.TermAt(id.Index) == id.Term;
 

@@ -34,8 +34,8 @@ public sealed record RaftStatus(
     IReadOnlyList<PeerStatus> Peers)
 {
     /// <summary>
-    /// An entry that this server had acknowledged but was found to lack since it started, which means that it was
-    /// restored from an older copy of its data. Normally <see cref="EntryId.None"/>.
+    /// An entry that this server once acknowledged and then lost, because the server was restored from an older copy of
+    /// its data. <see cref="EntryId.None"/> unless such a loss was detected since startup.
     /// </summary>
     public EntryId Forgotten { get; init; }
 
@@ -56,8 +56,8 @@ public sealed record RaftStatus(
 /// <param name="InFlight">The number of unacknowledged requests that carry entries.</param>
 /// <param name="LagEntries">Entries of the leader's log that it is not known to have.</param>
 /// <param name="LagTime">
-/// The difference between the timestamps of the leader's last entry and the member's; null if the member's last entry
-/// is compacted.
+/// The difference between the timestamps of the leader's last entry and the member's last entry; null if the leader has
+/// already compacted the member's last entry.
 /// </param>
 /// <param name="Silence">The time since the member's last reply.</param>
 /// <param name="SnapshotReceived">Bytes that the member has received of the snapshot being sent, or null.</param>
@@ -83,6 +83,8 @@ public sealed record PeerStatus(
     /// <summary>Whether the member lost entries that it had acknowledged and is receiving them again.</summary>
     public bool HasForgotten { get; init; }
 
-    /// <summary>The latest confirmation round that it has answered (<see cref="RaftServer.BeginRound"/>).</summary>
+    /// <summary>
+    /// The number of the latest heartbeat round that the member has answered (<see cref="RaftServer.BeginRound"/>).
+    /// </summary>
     public long AnsweredRound { get; init; }
 }

@@ -6,8 +6,8 @@ namespace Raft.Core;
 /// TCP slow start, RFC 5681, but driven by delay instead of loss).
 /// </summary>
 /// <remarks>
-/// The delay is measured with a round number, which a peer echoes on receipt without waiting for a sync. A slow disk is
-/// therefore not mistaken for a slow link.
+/// The delay is a round-trip time. The leader's messages carry a sequence number, the "round", which the peer echoes on
+/// receipt without waiting for a disk sync. A slow disk is therefore not mistaken for a slow link.
 /// </remarks>
 internal sealed class SendWindow
 {
@@ -15,7 +15,10 @@ internal sealed class SendWindow
     private const long MinBytes = 1024;
     private const long MaxBytes = 1L << 40;
 
+    // The round-trip time of the link without queueing.
     private TimeSpan _latency = TimeSpan.MaxValue;
+
+    // The round being measured (0 for none), and when it was sent.
     private long _round;
     private TimeSpan _sent;
 
@@ -34,7 +37,8 @@ internal sealed class SendWindow
         if (CanMeasure || round < _round)
             return;
 
-        // At the minimum window nothing queues, so the delay is the link's base latency, which may have increased.
+        // The base latency is the lowest delay seen. But the link may have become slower, so the estimate is reset at
+        // the minimum window, where nothing queues.
         TimeSpan delay = now - _sent;
         _latency = delay < _latency || Bytes == MinBytes ? delay : _latency;
         TimeSpan queued = delay - _latency;

@@ -2,24 +2,30 @@ namespace Raft.Core;
 
 /// <summary>
 /// The follower's side of InstallSnapshot. A snapshot is identified by its content, so a partial transfer resumes under
-/// a new leader that sends the same snapshot, and is discarded if it sends a different one.
+/// a new leader that sends the same snapshot, and is discarded if the new leader sends a different snapshot.
 /// </summary>
 internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
 {
+    // The snapshot being transferred, and how many of its bytes have been stored.
     private SnapshotId _receiving;
     private long _received;
 
     public void Receive(int from, in SnapshotRequest request)
     {
+        // Follow returns false for a request from an earlier term.
         if (!state.Follow(request.Term, request.Leader))
         {
             Reply(from, request.Snapshot, 0, isInstalled: false);
             return;
         }
 
+        // Replies echo the leader's heartbeat round. A leader that sends a snapshot is not idle, so stop extending the
+        // election timeout by its idle heartbeat interval (QuietFor).
         append.RecordRound(request.Round);
         state.QuietFor = TimeSpan.Zero;
         SnapshotId snapshot = request.Snapshot;
+
+        // A snapshot of entries that are already committed here is needed only to replace a faulty state machine.
         if (snapshot.Last.Index <= state.Committed && !state.IsRepairedBy(snapshot.Last))
         {
             // The log already has everything that the snapshot covers. Report it as installed once that is durable.
@@ -27,6 +33,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
             return;
         }
 
+        // The host is still installing a snapshot. Store no chunks until it has finished.
         if (state.Installing is { } installing)
         {
             Reply(from, snapshot, installing.Id == snapshot ? snapshot.Size : 0, isInstalled: false);
@@ -45,6 +52,7 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
         Reply(from, snapshot, _received, isInstalled: false);
     }
 
+    /// <summary>Called when the host has loaded the snapshot into its state machine.</summary>
     public void Installed(SnapshotId snapshot)
     {
         state.Install(EndInstall(snapshot));

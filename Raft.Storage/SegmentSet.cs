@@ -1,7 +1,8 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The open segments. The syncer writes and removes them, and consensus reads uncached entries from them.
+/// The open segment files of the Raft log, by sequence number. The log's sync thread writes and removes them, and the
+/// consensus thread reads entries from them that are no longer cached.
 /// </summary>
 /// <remarks>
 /// Some removed segments are kept as spare files for recycling, unless disk space is low. At a steady write rate,
@@ -14,7 +15,11 @@ internal sealed class SegmentSet : IDisposable
     private readonly DataDirectory _directory;
     private readonly RaftLogOptions _options;
     private readonly FreeSpaceTracker _freeSpace;
+
+    // Held while files are created or removed, which is slow. Taken before _gate.
     private readonly Lock _creation = new();
+
+    // Guards _segments, and is held only briefly.
     private readonly Lock _gate = new();
     private readonly SortedList<uint, SegmentFile> _segments = [];
     private readonly Queue<string> _spares = new();
@@ -65,7 +70,7 @@ internal sealed class SegmentSet : IDisposable
     }
 
     /// <summary>
-    /// Returns a segment, creating it if it was not prepared. If the segment exists, this does not wait for a
+    /// Returns a segment, creating it if <see cref="Prepare"/> has not. If the segment exists, this does not wait for a
     /// concurrent removal.
     /// </summary>
     public SegmentFile GetOrCreate(uint sequence) => Find(sequence) ?? GetOrCreate(sequence, preallocate: false);

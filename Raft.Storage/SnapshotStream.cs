@@ -18,6 +18,8 @@ public sealed class SnapshotStream : Stream
     private readonly EntryId _last;
     private readonly string _temporary;
     private readonly DataDirectory _directory;
+
+    // Free disk space in bytes that the snapshot must leave for the log; 0 for no limit.
     private readonly long _reserve;
     private readonly byte[] _buffer = new byte[BufferSize];
     private IDiskFile? _file;
@@ -132,14 +134,17 @@ public sealed class SnapshotStream : Stream
         }
     }
 
-    /// <summary>Makes the content durable under the temporary name.</summary>
+    /// <summary>Makes the content durable in the temporary file.</summary>
     internal void Seal()
     {
         Flush();
         _file!.Sync();
     }
 
-    /// <summary>Syncs and closes the file under its own name, without replacing the store's snapshot.</summary>
+    /// <summary>
+    /// Syncs and closes the file, and leaves it at <see cref="Path"/>. Used for an export, which does not replace the
+    /// node's snapshot.
+    /// </summary>
     internal void Keep()
     {
         Seal();

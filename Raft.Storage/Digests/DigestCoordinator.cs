@@ -3,8 +3,10 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The leader's side of <see cref="StateDigests"/>: starts comparisons, decides them, and sends a snapshot to a member
-/// that has diverged. Used under the consensus lock.
+/// The leader's side of the check that all members have the same state (<see cref="StateDigests"/>). In a comparison,
+/// the leader names a log index, and each member replies with a digest (hash) of its state at that index. The leader
+/// then sends all members the verdict: the digest that a majority has. A member whose digest differs has diverged, and
+/// requests a snapshot. Used under the consensus lock.
 /// </summary>
 internal sealed class DigestCoordinator(
     RaftReplica replica, StateDigests digests, IDigestSource source, IPeerLinks links)
@@ -12,15 +14,21 @@ internal sealed class DigestCoordinator(
     // The pause after a comparison is at least this multiple of its cost, so digests take 0.5 % of one core at most.
     private const int PauseFactor = 200;
 
-    // After computing its own digest, the leader waits for the followers' digests for this multiple of the election
-    // timeout or of the time that its own digest took, whichever is longer.
+    // Once the leader has its own digest, it waits a limited time for those of the followers. The limit is this factor
+    // times the election timeout, or times the duration of its own computation if that is longer.
     private const int TimeoutFactor = 5;
 
     // For each member that waits for a snapshot, the last entry that the snapshot must hold.
     private readonly Dictionary<int, long> _reloads = [];
+
+    // The comparison in progress, or null.
     private DigestRound? _round;
+
+    // When the last comparison ended, and the minimum pause after it, in milliseconds.
     private long _endedAt = replica.Time.Milliseconds();
     private long _pause;
+
+    // The index of the last comparison. Periodic comparisons are skipped while the log still ends there; 0 forces one.
     private long _comparedIndex;
     private bool _isComparisonRequested;
 
@@ -44,6 +52,9 @@ internal sealed class DigestCoordinator(
             Begin(server);
     }
 
+    /// <summary>
+    /// Records a member's reply, which may be the leader's own. A null digest means that it has none to offer.
+    /// </summary>
     public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest)
     {
         if (_round is not { } round || round.Index != index)
@@ -86,13 +97,15 @@ internal sealed class DigestCoordinator(
             return;
         }
 
+        // The leader may send its state only if a comparison has confirmed that state. Otherwise request a comparison.
         if (!digests.AgreesWithMajority)
         {
             _isComparisonRequested |= _round is null && Now - _endedAt >= _pause;
             return;
         }
 
-        // The member stopped applying before it asked, so the leader's log covers all that it has applied.
+        // The snapshot must cover everything that the member has applied. The member stopped applying before its first
+        // request, so the leader's last index at that moment is high enough.
         _reloads.TryAdd(member, server.Cursors.Last);
         if (replica.Snapshots.Latest.Last.Index < _reloads[member])
         {

@@ -14,9 +14,12 @@ public static class HostPort
         int colon = text.LastIndexOf(':');
         host = colon > 0 ? text[..colon].Trim('[', ']') : "";
         port = 0;
+
+        // A host that contains a colon must be a complete IPv6 address. This rejects text such as "fe80::1", whose last
+        // group would otherwise be taken for the port.
         bool isHost = host.Length > 0 && !host.Any(c => char.IsWhiteSpace(c) || char.IsControl(c))
             && (!host.Contains(':', StringComparison.Ordinal) || IPAddress.TryParse(host, out _));
-        return isHost // rejects an IPv6 address without a port
+        return isHost
             && int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port)
             && port is > 0 and <= 65535;
     }

@@ -21,7 +21,8 @@ public enum PeerLane
 public readonly record struct PeerConnection(Transport Transport, int Version, IPeerReceiver? Receiver = null);
 
 /// <summary>
-/// Supplies the handshake and the addresses that a <see cref="PeerMesh"/> needs. Must be thread-safe.
+/// Supplies the handshake and the addresses to a <see cref="PeerMesh"/>, which keeps this node connected to the other
+/// members. Must be thread-safe.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IPeerHost
@@ -41,7 +42,10 @@ public interface IPeerHost
     /// <exception cref="IOException">The handshake failed, or another node answered.</exception>
     Task<PeerConnection> ConnectAsync(int nodeId, string address, PeerLane lane, CancellationToken cancellation);
 
-    /// <summary>Whether members with this protocol version accept <see cref="PeerLane.Long"/>.</summary>
+    /// <summary>
+    /// Whether members with this protocol version accept a second connection for large frames
+    /// (<see cref="PeerLane.Long"/>).
+    /// </summary>
     bool HasLanes(int version);
 
     /// <summary>Called when a peer reports that this node has been removed from the cluster.</summary>

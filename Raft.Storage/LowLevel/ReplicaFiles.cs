@@ -13,14 +13,17 @@ public sealed class ReplicaFiles : IDisposable
 {
     private readonly DataDirectory _directory;
     private readonly MetadataFile? _metadata;
+
+    // Set only if the metadata file is damaged: the identity as read from the log, and the error to throw later.
     private readonly (Metadata Owner, LogDamagedException Cause) _lostMetadata;
     private readonly string _logName;
     private bool _isClosed;
 
     /// <summary>Opens the directory of a member, or an empty one.</summary>
     /// <remarks>
-    /// If a member's term and vote are damaged, that is reported like a damaged log: when the log is opened. Raft
-    /// cannot start, but the node can still ask its cluster whether it may rejoin as a new member.
+    /// If the metadata file (identity, term and vote) is damaged, the constructor still succeeds, and the error is
+    /// thrown when the log is opened. Raft cannot start then, but the node can still ask its cluster whether it may
+    /// rejoin as a new member.
     /// </remarks>
     /// <param name="path">The directory. It is created if it is missing.</param>
     /// <param name="logName">The name of the log, from which the names of its segments are derived.</param>
@@ -82,8 +85,8 @@ public sealed class ReplicaFiles : IDisposable
     public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
 
     /// <summary>
-    /// Whether the log is a witness's, without payloads. A marker file records that, because the log does not show this
-    /// node's role until it contains the entry that added the node.
+    /// Whether this node is a witness: a voter whose log holds no payloads. An empty marker file records that, because
+    /// the log does not show this node's role until it contains the entry that added the node.
     /// </summary>
     internal bool IsWitness
     {
@@ -194,9 +197,10 @@ public sealed class ReplicaFiles : IDisposable
         string target = System.IO.Path.Combine(Path, folder);
         disk.CreateDirectory(target);
 
-        // The order makes an interruption safe. Once the metadata is gone, the node cannot come back with its old
-        // identity and a partial log; and while a log file is left, it refuses to start at all. The lock file stays,
-        // because it is held and Windows cannot move it.
+        // Move the files in three stages, so that an interruption is safe: the metadata (0), the snapshot and other
+        // files (1), and the log (2). Without the metadata, the node cannot come back with its old identity and a
+        // partial log. And while a log file is left without metadata, the node refuses to start at all. The lock file
+        // stays, because it is held and Windows cannot move it.
         string snapshotName = System.IO.Path.GetFileName(Snapshots.Path);
         IEnumerable<IGrouping<int, string>> stages = disk.List(Path)
             .Where(name => name == snapshotName || name.StartsWith("raft.", StringComparison.Ordinal) || IsLog(name))
@@ -224,7 +228,10 @@ public sealed class ReplicaFiles : IDisposable
         _directory.Dispose();
     }
 
-    /// <summary>The cluster and node in a segment's header, without term or vote; null if there is none.</summary>
+    /// <summary>
+    /// Reads the cluster id and node id from the header of a log segment. Term and vote are 0 in the result. Returns
+    /// null if no header can be read.
+    /// </summary>
     private Metadata? ReadOwnerOfLog()
     {
         try

@@ -34,7 +34,7 @@ public sealed class ClusterMembership : IDisposable
     private long _ticks;
 
     /// <summary>
-    /// Creates the membership of a replica that is not open yet. Its checks run on the replica's clock.
+    /// Creates the manager for a replica that has not been opened yet. The replica's ticks drive the periodic checks.
     /// </summary>
     /// <param name="replica">The node.</param>
     /// <param name="mesh">The replica's connections to the other members.</param>
@@ -80,7 +80,9 @@ public sealed class ClusterMembership : IDisposable
         set => _context.Options = value ?? throw new ArgumentNullException(nameof(value));
     }
 
-    /// <summary>A random id of this run of the node. It tells two nodes apart before they have node ids.</summary>
+    /// <summary>
+    /// A random id, chosen anew at each start of the node. It tells two nodes apart before they have node ids.
+    /// </summary>
     public string Instance => _context.Instance;
 
     /// <summary>What this node replies to other nodes that are looking for a cluster.</summary>
@@ -89,7 +91,10 @@ public sealed class ClusterMembership : IDisposable
     /// <summary>Whether the node can serve requests. Never blocks.</summary>
     public NodeReadiness Readiness => _readiness.Check();
 
-    /// <summary>The addresses that the seeds resolve to. Members that have moved may be found there.</summary>
+    /// <summary>
+    /// The addresses that the seeds (the contact addresses that the operator has configured) resolve to. Members that
+    /// have moved may be found there.
+    /// </summary>
     public IReadOnlyList<string> SeedAddresses => _seeds.Latest();
 
     /// <summary>One warning for each other cluster that was recently seen at this cluster's addresses.</summary>
@@ -183,12 +188,12 @@ public sealed class ClusterMembership : IDisposable
     public void ArchiveRemovedNode() => _removal.ArchiveFiles();
 
     /// <summary>
-    /// After a failed start, decides whether the node may discard its files and join again. It may if the files are
-    /// damaged, and one of the seeds remains the leader without this node's support, which proves that the other
-    /// members form a majority. If so, call <see cref="ArchiveDamagedNode"/> and start anew.
+    /// After a failed start, decides whether the node may discard its files and join again. That requires that the
+    /// files are damaged, and that one of the seeds stays the leader while this node is down. Such a leader proves that
+    /// the other members form a majority. If the result is true, call <see cref="ArchiveDamagedNode"/> and start anew.
     /// </summary>
     /// <param name="failure">What ended the start. Raft must not be running.</param>
-    /// <param name="leaderTimeout">How long a leader stays in power without hearing from a majority.</param>
+    /// <param name="leaderTimeout">How long a leader stays the leader without hearing from a majority.</param>
     public Task<bool> CanRejoinAsync(Exception failure, TimeSpan leaderTimeout) =>
         _recovery.CanRejoinAsync(failure, leaderTimeout, _stopping);
 

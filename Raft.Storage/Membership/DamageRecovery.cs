@@ -4,14 +4,14 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Lets a node that finds a file damaged at the start continue as if it had lost its disk: it archives all
-/// its files and joins again as a new member.
+/// Recovers a node that finds its log or snapshot damaged at startup. The node continues as if it had lost its disk: it
+/// moves all its files into a subdirectory ("archives" them) and joins again as a new member.
 /// </summary>
 /// <remarks>
 /// Truncating the log and keeping the identity would be unsafe: the node could then vote for a candidate that lacks an
-/// entry that it had acknowledged. The files are archived only if another node remains the leader without this node,
-/// which proves that the other members form a majority and have every committed entry. Otherwise the damaged files may
-/// be the best copy left.
+/// entry that it had acknowledged. The files are archived only if another node stays the leader while this node is
+/// down. That proves that the other members form a majority and have every committed entry. Otherwise the damaged files
+/// may be the best copy left.
 /// </remarks>
 internal sealed class DamageRecovery(MembershipContext context, ClusterFormation formation)
 {
@@ -24,7 +24,8 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
         if (failure is not (LogDamagedException or SnapshotDamagedException) || context.Options.NodeId != 0)
             return false;
 
-        // A leader that depended on this node needs up to two timeouts to notice, and step down.
+        // A leader that needs this node for its majority steps down within two timeouts. So poll until one and the same
+        // node has been the leader for at least that long.
         long requiredTenure = 2 * (long)leaderTimeout.TotalMilliseconds;
         long deadline = Platform.TickCount + (long)context.Options.JoinTimeout.TotalMilliseconds + (2 * requiredTenure);
         (string? Address, long Since) leader = default;

@@ -6,8 +6,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Handles the steps after a member is removed. The leader stops replicating to the removed node, so that node may
-/// never receive the entry that removes it. The leader therefore notifies the node, which verifies the claim, stops,
-/// and archives its files.
+/// never receive the entry that removes it. The leader therefore notifies the node, which verifies that it was indeed
+/// removed, stops, and archives its files.
 /// </summary>
 internal sealed class MemberRemoval(MembershipContext context)
 {
@@ -42,6 +42,8 @@ internal sealed class MemberRemoval(MembershipContext context)
         int self = context.NodeId;
         IReadOnlyList<Member> members = context.Configuration.Members;
         Member[] others = [.. members.Where(member => member.Id != self)];
+
+        // This node's own configuration no longer lists it, which proves the removal.
         if (others.Length == members.Count)
             return null;
 
@@ -78,6 +80,7 @@ internal sealed class MemberRemoval(MembershipContext context)
     {
         try
         {
+            // The handshake returns false if the other member replies that this node was removed.
             return !await context.Protocol.HandshakeAsync(other.Id, other.Address, cancellation).ConfigureAwait(false);
         }
         catch (IOException)

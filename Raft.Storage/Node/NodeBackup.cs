@@ -3,14 +3,18 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Moves backups between a program's asynchronous streams and the synchronous snapshot code.</summary>
+/// <summary>
+/// Writes and restores the backups of a <see cref="RaftNode{TResult}"/>. A backup is a snapshot. This class adapts the
+/// synchronous snapshot code to the application's asynchronous streams.
+/// </summary>
 internal static class NodeBackup
 {
     private const int BufferSize = 64 * 1024;
 
     /// <summary>
-    /// Copies what a synchronous writer produces to a stream. Only this method touches the destination, so nothing is
-    /// written there once its task has completed. A writer that is still running then fails at its next write.
+    /// Runs <paramref name="write"/> against a pipe, and copies the pipe to the destination. The writer never sees the
+    /// destination, so nothing is written there after this method has completed. If the writer is still running by
+    /// then, its next write fails.
     /// </summary>
     public static async Task CopyAsync(Func<Stream, Task> write, Stream destination, CancellationToken cancellation)
     {
@@ -33,7 +37,8 @@ internal static class NodeBackup
     /// <exception cref="InvalidOperationException">The directory belongs to a node.</exception>
     public static async Task RestoreAsync(RaftNodeOptions options, Stream backup, CancellationToken cancellation)
     {
-        // The checksum is verified before anything is used, so the backup is read twice.
+        // The checksum is verified before anything is used, so the backup is read twice. A stream that cannot seek is
+        // therefore copied to a temporary file first.
         using FileStream? copy = backup.CanSeek ? null : new FileStream(
             Path.GetTempFileName(), FileMode.Open, FileAccess.ReadWrite, FileShare.None, BufferSize,
             FileOptions.DeleteOnClose);
@@ -67,6 +72,8 @@ internal static class NodeBackup
 
         RaftSnapshot taken = NodeSnapshot.Read(
             backup, "the backup", clusterId: null, out Stream state, out NodeSnapshotContent content);
+
+        // The new cluster starts in term 1 at the backup's index, with this node as node 1 and its only voter.
         string clusterId = ReplicaFiles.NewClusterId();
         EntryId last = new(1, taken.Id.Last.Index);
         ClusterConfiguration alone = ClusterConfiguration.Empty.With(
@@ -78,6 +85,8 @@ internal static class NodeBackup
         }
 
         files.SaveTermAndVote(last.Term, votedFor: 0);
-        files.SaveIdentity(clusterId, nodeId: 1, isFounding: true); // last, so a partial restore is no member
+
+        // Save the identity last, so that an interrupted restore does not look like a member's directory.
+        files.SaveIdentity(clusterId, nodeId: 1, isFounding: true);
     }
 }

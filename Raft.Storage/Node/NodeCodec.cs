@@ -7,10 +7,13 @@ namespace Raft.Storage;
 /// <param name="ClusterId">The sender's cluster.</param>
 /// <param name="From">The sender's node id.</param>
 /// <param name="To">The node that the sender expects at this address.</param>
-/// <param name="Lane">The purpose of the connection. Before protocol 2 there is only the main lane.</param>
+/// <param name="Lane">
+/// Whether this is the main connection or the extra one for large frames. Before protocol 2 there is only the main
+/// connection.
+/// </param>
 internal readonly record struct Greeting(string ClusterId, int From, int To, PeerLane Lane = PeerLane.Main);
 
-/// <summary>A request to change the members. The node that is asked may belong to no cluster.</summary>
+/// <summary>A request to change the members. Its receiver need not belong to a cluster yet.</summary>
 /// <param name="Change">What to do. Before protocol 3 there are only Join and Remove.</param>
 /// <param name="Text">
 /// For a join, the address of the new node. Otherwise the cluster id, which senders before protocol 3 leave empty.
@@ -44,11 +47,13 @@ internal enum NodeReply : byte
     Removed = 5,
 
     /// <summary>
-    /// The text is the node's <see cref="BootstrapState"/>, and the number is 1 for a ready leader. Since protocol 3.
+    /// The reply to a node that looks for a cluster. The text is the replying node's <see cref="BootstrapState"/>, and
+    /// the number is 1 if that node is the leader and ready to serve. Since protocol 3.
     /// </summary>
     State = 6,
 }
 
+/// <summary>The reply to a greeting or a membership request.</summary>
 /// <param name="Reply">The result.</param>
 /// <param name="Text">A reason, an address, or after a join the cluster id.</param>
 /// <param name="Number">After a join, the new node id. After a greeting, the receiver's protocol version.</param>
@@ -69,10 +74,15 @@ internal static class NodeCodec
     /// </summary>
     public const int HeadersVersion = 2;
 
-    /// <summary>Release 0.3.0: escaped payloads, cluster names, and the required protocol version.</summary>
+    /// <summary>
+    /// Release 0.3.0: escaping of payloads that look like an entry header, cluster names, and a minimum protocol
+    /// version that a cluster can require.
+    /// </summary>
     public const int EscapesVersion = 3;
 
-    /// <summary>Release 0.3.0: the frames of <see cref="StateDigests"/>.</summary>
+    /// <summary>
+    /// Release 0.3.0: the frames with which members compare hashes of their state (<see cref="StateDigests"/>).
+    /// </summary>
     public const int DigestsVersion = 3;
 
     /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
@@ -96,7 +106,9 @@ internal static class NodeCodec
         byte[] name = Encoding.UTF8.GetBytes(question.ClusterName);
         bool joins = question.Change == MembershipChange.Join;
 
-        // Newer requests have frames of their own, so that an older release refuses what it would misunderstand.
+        // There are three frame kinds, newest first: ChangeRequest (roles and leadership transfers), NamedJoin (a join
+        // with a cluster name) and Question (any other join, or a removal). Use the oldest kind that can express the
+        // request. An older release then understands what it can, and refuses the rest instead of misreading it.
         if (question.Role != MemberRole.Voter || (!joins && question.Change != MembershipChange.Remove))
         {
             queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (question, name, text),
@@ -119,7 +131,10 @@ internal static class NodeCodec
             PeerCodec.Begin(span, PeerFrame.Question).Put(Magic).Put(q.Joins).Put(q.Number).Put(q.text).End());
     }
 
-    /// <summary>Writes <see cref="PeerFrame.ProtocolSpoken"/> or <see cref="PeerFrame.ProtocolRequired"/>.</summary>
+    /// <summary>
+    /// Writes this node's protocol version (<see cref="PeerFrame.ProtocolSpoken"/>), or the oldest version that the
+    /// cluster accepts (<see cref="PeerFrame.ProtocolRequired"/>).
+    /// </summary>
     public static void WriteProtocol(IFrameQueue queue, PeerFrame kind, int version) =>
         queue.Append(PeerCodec.HeaderSize + 4, (kind, version), static (span, in p) =>
             PeerCodec.Begin(span, p.kind).Put(p.version).End());

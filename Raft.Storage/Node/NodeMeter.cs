@@ -5,8 +5,8 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// A node's instruments in the meter <c>Raft.Storage</c>; the tag <c>raft.node</c> identifies the node. Calls are also
-/// traced, as activities of the source <c>Raft.Storage</c>.
+/// Publishes a node's metrics in the meter <c>Raft.Storage</c>; the tag <c>raft.node</c> identifies the node. Calls
+/// (proposals, reads and backups) are also traced, through the <see cref="ActivitySource"/> of the same name.
 /// </summary>
 internal sealed class NodeMeter : IDisposable
 {
@@ -30,7 +30,9 @@ internal sealed class NodeMeter : IDisposable
     public NodeMeter(RaftNodeOptions options, Func<RaftStatus?> status, Func<long> logSize, DiskScrubber scrubber)
     {
         _options = options;
-        string name = options.IsWarmUp ? "Raft.Storage.Rehearsal" : "Raft.Storage"; // warm-up is not collected
+
+        // A node that runs only to warm up the JIT compiler uses another meter name, so that collectors ignore it.
+        string name = options.IsWarmUp ? "Raft.Storage.Rehearsal" : "Raft.Storage";
         _meter = new Meter(name, version: null, tags: [new("raft.node", options.Address)]);
         _calls = _meter.CreateHistogram(
             "raft.call.duration", "s", "How long proposals, reads and backups took, and whether they were answered.",
@@ -54,6 +56,7 @@ internal sealed class NodeMeter : IDisposable
     /// <summary>Whether anything collects the metrics or traces of calls. If not, calls skip measuring.</summary>
     public bool IsObserved => _calls.Enabled || Traces.HasListeners();
 
+    /// <summary>Starts measuring a call. <paramref name="kind"/> is "proposal", "read" or "backup".</summary>
     public Call Begin(string kind)
     {
         Activity? activity = Traces.HasListeners() && !_options.IsWarmUp
@@ -61,6 +64,7 @@ internal sealed class NodeMeter : IDisposable
         return new Call(_calls, kind, activity);
     }
 
+    /// <summary>Adds the gauge that shows whether the members' state machines have diverged.</summary>
     public void Observe(StateDigests digests) => _meter.CreateObservableGauge(
         "raft.state.differs", () => digests.NeedsAttention ? 1 : 0,
         description: "1 while states differ without a majority, and for an hour after this node's has differed.");

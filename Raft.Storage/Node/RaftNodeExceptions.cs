@@ -1,6 +1,8 @@
 namespace Raft.Storage;
 
-/// <summary>A call had no effect, and never will. It is safe to retry.</summary>
+/// <summary>
+/// A proposal or other call to a node failed. It had no effect and never will, so it is safe to retry.
+/// </summary>
 public sealed class RaftUnavailableException : Exception
 {
     /// <inheritdoc/>
@@ -35,8 +37,8 @@ public sealed class RaftEntryFailedException(long index, Exception cause) : Exce
 public sealed class RaftWatchEndedException(string reason) : Exception($"The watch has ended: {reason}.");
 
 /// <summary>
-/// A call may have taken effect, may do so later, or may never. Retry a proposal only with an idempotency token, or if
-/// applying it twice is harmless.
+/// The outcome of a call to a node is unknown: it may have taken effect, may do so later, or may never do so. Retry a
+/// proposal only with an idempotency token, or if applying it twice is harmless.
 /// </summary>
 public sealed class RaftOutcomeUnknownException : Exception
 {

@@ -14,7 +14,10 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
     private readonly Dictionary<Guid, byte[]> _results = [];
     private readonly Queue<(Guid Token, long Until)> _order = new();
 
-    /// <summary>Whether an entry with this token has been applied.</summary>
+    /// <summary>
+    /// Drops expired results, then looks up the result of an earlier entry with this token. <paramref name="now"/> is
+    /// the timestamp of the entry being applied.
+    /// </summary>
     public bool TryFind(Guid token, long now, [MaybeNullWhen(false)] out TResult result)
     {
         while (_order.TryPeek(out (Guid Token, long Until) first) && first.Until <= now)
@@ -25,6 +28,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
         return isKnown;
     }
 
+    /// <summary>Serializes and stores the result of an entry with a token.</summary>
     /// <returns>The serialized result.</returns>
     public byte[] Add(Guid token, long now, TResult result)
     {
@@ -47,7 +51,9 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
 
     public bool HasResults => _order.Count > 0;
 
-    /// <summary>Returns a function that writes the results as they are now. It may run on any thread.</summary>
+    /// <summary>
+    /// Returns a function that writes the results, as they are now, to a snapshot. The function may run on any thread.
+    /// </summary>
     public Action<Stream> Capture()
     {
         (Guid Token, long Until, byte[] Result)[] all =

@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A monotonic clock that keeps counting while the machine sleeps. Leases need that: with a clock that stops, a leader
-/// that wakes up would serve stale reads.
+/// A monotonic clock that keeps counting while the machine sleeps. Leader leases need that: with a clock that stops, a
+/// leader that wakes up would serve stale reads.
 /// </summary>
 internal sealed partial class BootClock : TimeProvider
 {
@@ -19,7 +19,7 @@ internal sealed partial class BootClock : TimeProvider
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
-    /// <summary>The time since some moment before the process started.</summary>
+    /// <summary>The time since an arbitrary fixed origin. Only differences are meaningful.</summary>
     public static TimeSpan Now
     {
         get

@@ -12,7 +12,8 @@ internal sealed class ClusterBootstrap(
     Func<Task> assignSlots, SnapshotManager snapshots, ServerOptions options)
 {
     /// <summary>
-    /// Whether data may still be imported: the log has no writes and no other member, as after an interrupted INIT.
+    /// Whether a Redis's data may still be imported: the log holds no writes and names no other member. That is also
+    /// the case after an interrupted bootstrap.
     /// </summary>
     public static bool MayImport(RaftLog log)
     {
@@ -39,14 +40,18 @@ internal sealed class ClusterBootstrap(
         if (files.Log!.Last.Index == 0)
             consensus.Step(server => server.Bootstrap(options.AdvertisedAddress));
 
+        // Wait until the first entry is committed. After an import it must also be applied, so that the snapshot below
+        // covers it.
         while ((hasImported ? applyLoop.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L))
             == 0)
         {
             await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
         }
 
+        // Propose the cluster's feature level and the replicated options. The options must be in effect before a
+        // client's first command.
         upgrade.ProposeIfDue();
-        sharedOptions.ProposeIfChanged(); // the options must be in effect before a client's first command
+        sharedOptions.ProposeIfChanged();
         await assignSlots().ConfigureAwait(false);
         if (hasImported
             && await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)

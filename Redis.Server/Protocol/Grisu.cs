@@ -34,6 +34,8 @@ internal static class Grisu
         ulong bits = BitConverter.DoubleToUInt64Bits(value);
         int biased = (int)(bits >> FractionBits);
         ulong fraction = (bits & (HiddenBit - 1)) | (biased > 0 ? HiddenBit : 0);
+
+        // value = fraction * 2^power. 1075 is the exponent bias (1023) plus the 52 fraction bits.
         int power = Math.Max(biased, 1) - 1075;
 
         // The boundaries are the midpoints to the neighbouring doubles, normalized to the upper one's exponent.
@@ -41,14 +43,18 @@ internal static class Grisu
         int shift = BitOperations.LeadingZeroCount(upper);
         upper <<= shift;
         int upperExponent = power - 1 - shift;
+
+        // At a power of two, the next lower double is only half as far away as the next higher one.
         int closer = fraction == HiddenBit ? 2 : 1;
         ulong lower = ((fraction << closer) - 1) << (power - closer - upperExponent);
 
+        // Scale by a power of ten. Then narrow the boundaries by one unit each, to allow for the rounding error.
         (ulong scale, int scaleExponent, exponent) = Scale(upperExponent);
         ulong exact = Multiply(fraction << (power - upperExponent), scale);
         upper = Multiply(upper, scale) - 1;
         lower = Multiply(lower, scale) + 1;
-        return Generate(upper, upper - lower, upper - exact, -(upperExponent + scaleExponent + 64), digits, ref exponent);
+        return Generate(
+            upper, upper - lower, upper - exact, -(upperExponent + scaleExponent + 64), digits, ref exponent);
     }
 
     /// <summary>Generates digits until they lie between the boundaries, and returns their count.</summary>
@@ -64,6 +70,8 @@ internal static class Grisu
         ulong one = 1UL << fractionBits;
         ulong whole = upper >> fractionBits, rest = upper & (one - 1);
         int count = 0;
+
+        // First the digits of the integer part, of which there are at most ten.
         ulong unit = 1_000_000_000;
         for (int left = 9; left >= 0; left--, unit /= 10)
         {
@@ -77,6 +85,7 @@ internal static class Grisu
             return count;
         }
 
+        // Then the digits of the fractional part.
         for (ulong scale = 10; ; scale *= 10)
         {
             rest *= 10;
@@ -91,6 +100,7 @@ internal static class Grisu
         }
     }
 
+    /// <summary>Appends a digit, unless it is a leading zero.</summary>
     private static void Add(ulong digit, Span<byte> digits, ref int count)
     {
         if (digit > 0 || count > 0)
@@ -108,8 +118,13 @@ internal static class Grisu
         }
     }
 
+    /// <summary>
+    /// Finds the cached power of ten that moves a binary exponent between MinExponent and MaxExponent. Returns its
+    /// significand, its binary exponent, and its negated decimal exponent.
+    /// </summary>
     private static (ulong Significand, int Exponent, int Power) Scale(int exponent)
     {
+        // Estimate the index (the factor is log10 of 2), then correct it.
         int index = ((int)(-(exponent + PowerCount) * 0.30102999566398114) - FirstPower) / PowerStep;
         while (exponent + Powers[index].Exponent + 64 < MinExponent)
             index++;

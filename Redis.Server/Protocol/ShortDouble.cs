@@ -21,6 +21,8 @@ internal static class ShortDouble
             digits = digits[..Grisu.Write(Math.Abs(value), digits, out exponent)];
 
         int sign = value < 0 ? 1 : 0;
+
+        // For a positive number, the first digit overwrites this sign.
         destination[0] = (byte)'-';
         return sign + WriteNotation(digits, exponent, destination[sign..]);
     }
@@ -52,17 +54,21 @@ internal static class ShortDouble
         return exponent;
     }
 
+    /// <summary>
+    /// Writes digits * 10^exponent as an integer, a decimal fraction or in scientific notation, and returns the length.
+    /// The thresholds between the notations are those of fpconv_dtoa.
+    /// </summary>
     private static int WriteNotation(ReadOnlySpan<byte> digits, int exponent, Span<byte> destination)
     {
-        int scientific = digits.Length + exponent - 1;
-        if (exponent >= 0 && scientific < digits.Length + 7)
+        int scientificExponent = digits.Length + exponent - 1;
+        if (exponent >= 0 && scientificExponent < digits.Length + 7)
         {
             digits.CopyTo(destination);
             destination.Slice(digits.Length, exponent).Fill((byte)'0');
             return digits.Length + exponent;
         }
 
-        if (exponent < 0 && (exponent > -7 || Math.Abs(scientific) < 4))
+        if (exponent < 0 && (exponent > -7 || Math.Abs(scientificExponent) < 4))
             return WriteFixedNotation(digits, exponent, destination);
         destination[0] = digits[0];
         int length = 1;
@@ -74,8 +80,8 @@ internal static class ShortDouble
         }
 
         destination[length++] = (byte)'e';
-        destination[length++] = (byte)(scientific < 0 ? '-' : '+');
-        return length + Numbers.FormatInteger(Math.Abs(scientific), destination[length..]);
+        destination[length++] = (byte)(scientificExponent < 0 ? '-' : '+');
+        return length + Numbers.FormatInteger(Math.Abs(scientificExponent), destination[length..]);
     }
 
     private static int WriteFixedNotation(ReadOnlySpan<byte> digits, int exponent, Span<byte> destination)

@@ -27,8 +27,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     public bool HasData(SnapshotStore store) => store.Exists || _initialData.Any(data => data.Exists);
 
     /// <summary>
-    /// Replaces the state by the store's file, or by the files of a Redis. The old state is freed first, so that memory
-    /// never holds both. Must not be called on the apply thread.
+    /// Replaces the state with the snapshot file, or with the files that a Redis has left in the data directory. The
+    /// old state is freed first, so that memory never holds both. Must not be called on the apply thread.
     /// </summary>
     /// <param name="store">Holds the file.</param>
     /// <param name="clusterId">The cluster that the snapshot must belong to.</param>
@@ -60,6 +60,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
             bool isUndamaged = IsUndamaged(store, exception);
+
+            // An imported file is unsupported or a damaged copy. This cluster's own snapshot was written by a newer
+            // release, or is damaged.
             throw mayImport && fields is null
                 ? isUndamaged ? SnapshotRefusedException.ForUnsupported(store.Path, exception)
                     : SnapshotRefusedException.ForDamagedCopy(store.Path, exception)
@@ -75,7 +78,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     /// <summary>Cancels a load in progress.</summary>
     public void Dispose() => _stop.Cancel();
 
-    /// <summary>Loads an RDB file, and returns its length. In an append-only file, commands follow it.</summary>
+    /// <summary>
+    /// Loads RDB data, and returns the offset at which it ends; in an append-only file, commands follow there.
+    /// <paramref name="fields"/> is the snapshot's Raft metadata, or null for imported data.
+    /// </summary>
     private long Load(Stream file, string path, SnapshotFields? fields)
     {
         RdbReader reader = new(file, context.Options)
@@ -97,7 +103,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     }
 
     /// <summary>
-    /// Lets modules load another server's files. Does nothing if the directory has a snapshot that this server wrote.
+    /// Lets modules import the files that a Redis has left, such as its append-only file. Returns false if none did, or
+    /// if the directory has a snapshot that this server wrote.
     /// </summary>
     private bool TryLoadInitialData(SnapshotStore store)
     {
@@ -111,6 +118,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         }
         catch
         {
+            // Discard the partly imported data.
             applyLoop.Invoke(() => Adopt(new Databases { Now = Platform.UnixMilliseconds }, []));
             throw;
         }
@@ -131,6 +139,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         }
     }
 
+    /// <summary>
+    /// Loads the RDB part of the files that a module imports, such as the base of an append-only file.
+    /// </summary>
     private long LoadBase(FileStream file)
     {
         try
@@ -147,6 +158,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         }
     }
 
+    /// <summary>
+    /// Reads the snapshot's Raft metadata. For a file of a Redis or of another cluster, returns null if it may be
+    /// imported, and throws otherwise.
+    /// </summary>
     private static SnapshotFields? ReadFields(SnapshotStore store, string clusterId, bool mayImport)
     {
         using Stream file = store.OpenRead();

@@ -3,7 +3,9 @@ using System.Text.Json.Nodes;
 
 namespace Redis.Server.Tools;
 
-/// <summary>A row of <c>status</c>: a configured member, and the reply from its address.</summary>
+/// <summary>
+/// A row in the output of the <c>status</c> subcommand: a configured member, and the reply from its address.
+/// </summary>
 /// <param name="Id">Node id.</param>
 /// <param name="Address">host:port.</param>
 /// <param name="IsVoting">Whether it is a voter, according to the node that was queried first.</param>
@@ -31,6 +33,9 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         return new MemberStatus(id, member.Address, member.IsVoting, failure.Length == 0 ? answer : null, failure);
     }
 
+    /// <summary>
+    /// How many entries up to <paramref name="lastIndex"/> the member has not applied; null without a reply.
+    /// </summary>
     public long? Lag(long lastIndex) =>
         Info is null ? null : Math.Max(0, lastIndex - Info.Number("raft_last_applied_index"));
 
@@ -39,7 +44,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         if (Info is null)
             return $"{Id,-5} {Address,-22} {Failure}";
 
-        string role = Info.IsLeader && !leads ? "deposed" // another node leads in a later term
+        string role = Info.IsLeader && !leads ? "deposed" // another node isCurrentLeader in a later term
             : Info.IsLearner ? "learner" : Info.Role;
         return $"{Id,-5} {Address,-22} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "

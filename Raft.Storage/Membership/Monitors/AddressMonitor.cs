@@ -10,17 +10,18 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// The leader verifies the addresses of its followers. The leader's own address is verified by a follower, which then
-/// requests the change; if the protocol has no such request, the leader waits until all other members have connected to
-/// it.
+/// requests the change. Some wire protocols have no such request (<c>CanRequestMove</c> is false). There the leader
+/// accepts its own new address once all other members have connected to it.
 /// </remarks>
 internal sealed class AddressMonitor(MembershipContext context, AddressVerifier verifier)
 {
     private const long RetryMilliseconds = 10_000;
 
+    // The earliest time of the next check, in milliseconds; long.MaxValue while an update is in progress.
     private long _nextCheck = long.MinValue;
     private string? _lastFailure;
 
-    /// <summary>At the start, warns if this node is not at the address that the other members know.</summary>
+    /// <summary>At startup, warns if this node is not at the address that the other members know.</summary>
     public void WarnIfMoved()
     {
         ClusterConfiguration configuration = context.Configuration;
@@ -54,6 +55,9 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         .Select(member => MovedTo(member, AnnouncedAddress(server, member.Id)))
         .FirstOrDefault(moved => moved is not null);
 
+    /// <summary>
+    /// The address that a member has announced, if it is this node's job to act on it; otherwise null.
+    /// </summary>
     private string? AnnouncedAddress(RaftServer server, int id)
     {
         PeerMesh mesh = context.Mesh;
@@ -64,6 +68,8 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         if (id != server.NodeId)
             return mesh.AnnouncedBy(id);
 
+        // The leader's own address. It counts as verified if the leader is the only member, or if followers cannot
+        // request the change and all of them have connected to the leader.
         bool isVerified = server.Configuration.Members
             .All(member => member.Id == id || (!followersVerify && mesh.HasInbound(member.Id)));
         return isVerified ? mesh.OwnAddress : null;

@@ -17,7 +17,10 @@ internal delegate KeyFlags KeyUse(CommandArgs args);
 /// <summary>Reconstructs the client's arguments from those of a rewritten log entry, for the slow log.</summary>
 internal delegate IEnumerable<byte[]> EntryArguments(CommandArgs args);
 
-/// <summary>Maps an internal log command back to the client's command, for statistics and the slow log.</summary>
+/// <summary>
+/// Some client commands, such as ACL SETUSER, are rewritten to an internal command before they enter the Raft log. This
+/// record maps the internal command back to the client's, for statistics and the slow log.
+/// </summary>
 /// <param name="ClientCommand">The command that the client called.</param>
 /// <param name="Arguments">Reconstructs the client's arguments.</param>
 internal sealed record EntryForm(Command ClientCommand, EntryArguments Arguments);
@@ -65,14 +68,17 @@ internal class Command
     /// <summary>The first word of a request, ignoring rename-command: the command's name, or its container's.</summary>
     public byte[] TopLevelName => field ??= System.Text.Encoding.ASCII.GetBytes(Container?.Name ?? Name);
 
-    /// <summary>The hash of <see cref="TopLevelName"/>, used in request fingerprints.</summary>
+    /// <summary>
+    /// The hash of <see cref="TopLevelName"/>, computed on first use. It is part of the request hash by which RAFT.ONCE
+    /// detects that an idempotency token is reused for a different request.
+    /// </summary>
     public ulong NameHash => field == 0 ? field = SipHash.Hash(TopLevelName) : field;
 
     /// <summary>The name including the container, such as "get" or "object|encoding".</summary>
     public string FullName { get; private set; }
 
     /// <summary>
-    /// The full name in lower or upper case, to stand in for the client's spelling when that was not kept.
+    /// The full name in lower or upper case. Used where the name as the client typed it is no longer available.
     /// </summary>
     public byte[] FullNameIn(bool isLowerCase) =>
         System.Text.Encoding.ASCII.GetBytes(isLowerCase ? FullName : FullName.ToUpperInvariant());
@@ -89,7 +95,10 @@ internal class Command
 
     public CommandTraits Traits { get; init; }
 
-    /// <summary>The first <see cref="GroupVersion"/> that supports the command.</summary>
+    /// <summary>
+    /// The first group version that supports the command. The <see cref="GroupVersion"/> is the feature level that all
+    /// members of the Raft group support; it rises after a rolling upgrade.
+    /// </summary>
     public int Since { get; init; } = GroupVersion.Oldest;
 
     /// <summary>
@@ -171,9 +180,9 @@ internal class Command
     }
 
     /// <summary>
-    /// Whether the running time is constant or proportional to the request size, regardless of the stored data. Such
-    /// commands may run inline on a network thread. The quick commands are those with Redis's "fast" flag, plus those
-    /// that lack the flag only because they take many keys.
+    /// Whether the command is "quick": its running time is constant or proportional to the request size, regardless of
+    /// the stored data. Quick commands may run inline on a network thread. They are those with Redis's "fast" flag,
+    /// plus those that lack the flag only because they take many keys.
     /// </summary>
     public bool IsQuick => Has(CommandFlags.Fast) || Has(CommandTraits.MayRunInline);
 

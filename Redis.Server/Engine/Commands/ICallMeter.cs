@@ -14,7 +14,10 @@ internal interface ICallMeter
     /// <summary>Records a command that was rejected before execution.</summary>
     void OnRejected(Command? command, ReadOnlySpan<byte> error);
 
-    /// <summary>Records the failure of a blocked command. The error reply itself has already been counted.</summary>
+    /// <summary>
+    /// Counts a command as failed that ended with an error after it had blocked. The caller has already counted the
+    /// error reply in the error statistics.
+    /// </summary>
     /// <param name="command">The command, whose call was counted when it blocked.</param>
     /// <param name="isRefused">Whether it failed because its user lost permission.</param>
     void OnBlockedCommandFailed(Command command, bool isRefused);

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Records what commands change, so that a Redis replica or another shard group can replay the changes. A command calls
-/// the On… methods for changes that cannot be derived from its arguments and the resulting values.
+/// Records what commands change, so that a Redis replica or the target of a slot migration can replay the changes. A
+/// command calls the On… methods for changes that cannot be derived from its arguments and the resulting values.
 /// </summary>
 internal interface IEffects
 {

@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Replicates hash field expiries to any Redis version. Redis before 7.4 and Valkey before 9 lack HPEXPIREAT, and log
-/// an error if their master sends it. The command is therefore wrapped in a script, whose redis.pcall ignores the
-/// error.
+/// Writes the command that sends hash field expiries to a Redis replica of any version. Redis before 7.4 and Valkey
+/// before 9 lack HPEXPIREAT, and log an error if their master sends it. The command is therefore wrapped in a script,
+/// whose redis.pcall ignores the error.
 /// </summary>
 internal static class FieldExpiryCommand
 {
@@ -13,7 +13,9 @@ internal static class FieldExpiryCommand
     private static ReadOnlySpan<byte> Script =>
         "for i=1,#ARGV,2 do redis.pcall('HPEXPIREAT',KEYS[1],ARGV[i],'FIELDS',1,ARGV[i+1]) end"u8;
 
-    /// <summary>Starts a command, which <paramref name="fields"/> calls of <see cref="Add"/> complete.</summary>
+    /// <summary>
+    /// Starts a command. The caller must then call <see cref="Add"/> <paramref name="fields"/> times.
+    /// </summary>
     public static void Begin(RespWriter commands, ReadOnlySpan<byte> key, int fields)
     {
         commands.ArrayHeader(4 + (2 * fields));

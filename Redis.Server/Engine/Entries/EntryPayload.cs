@@ -2,7 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// The kinds of log entry payloads, stored in the first byte. A single command is its unmodified RESP frame, which
-/// begins with '*'. The values are part of the disk and wire formats and must never change.
+/// begins with '*'. The values are part of the disk and wire formats and must never change. A kind that "wraps" a
+/// payload is a header in front of another payload.
 /// </summary>
 internal static class EntryPayload
 {
@@ -12,7 +13,10 @@ internal static class EntryPayload
     /// <summary>EXEC: the concatenated RESP arrays of the queued commands.</summary>
     public const byte Transaction = 1;
 
-    /// <summary>An empty entry whose timestamp advances cluster time to the leader's clock.</summary>
+    /// <summary>
+    /// An empty entry whose timestamp advances cluster time (the leader's timestamp in the last applied entry),
+    /// although no client writes.
+    /// </summary>
     public const byte Tick = 2;
 
     /// <summary>Unblocks a client after a timeout, CLIENT UNBLOCK or a disconnect.</summary>
@@ -33,8 +37,8 @@ internal static class EntryPayload
     public const byte ScriptAnswer = 19;
 
     /// <summary>
-    /// Raises the group version (<see cref="GroupVersion"/>, one byte). A node of release 0.1.0 does not know this kind
-    /// and stops, so it cannot misapply later entries.
+    /// Raises the group version, the feature level that all members support (<see cref="GroupVersion"/>, one byte). A
+    /// node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
     /// </summary>
     public const byte Version = 20;
 
@@ -84,9 +88,12 @@ internal static class EntryPayload
     /// <summary>Wraps the payload of a new, unauthenticated connection (<see cref="UserPayload"/>).</summary>
     public const byte Anonymous = 32;
 
-    /// <summary>Like <see cref="Resumed"/>, for a command with an idempotency token.</summary>
+    /// <summary>
+    /// Like <see cref="Resumed"/>, for a command with an idempotency token (RAFT.ONCE token command …).
+    /// </summary>
     public const byte ResumedWithToken = 33;
 
+    /// <summary>The complete payload of a <see cref="Tick"/> entry.</summary>
     public static readonly byte[] TickBytes = [Tick];
 
     /// <summary>
@@ -102,7 +109,7 @@ internal static class EntryPayload
         if (payload[0] != Command)
             return default;
 
-        // As in Redis, a line of a request ends with CR and any one byte, so there may be no LF.
+        // Skip the array header. Search for CR, not LF: like Redis, the parser accepts any byte after the CR.
         ReadOnlySpan<byte> name = Bulk(payload[(payload.IndexOf((byte)'\r') + 2)..], out ReadOnlySpan<byte> rest);
         if (IsOnceCommand(name) && !rest.IsEmpty)
         {
@@ -110,6 +117,7 @@ internal static class EntryPayload
             name = rest.IsEmpty ? default : Bulk(rest, out rest);
         }
 
+        // In a script command, the script and the number of keys precede the first key.
         for (int skipped = RunsScript(name) ? 2 : 0; skipped > 0 && !rest.IsEmpty; skipped--)
             Bulk(rest, out rest);
 
@@ -124,6 +132,7 @@ internal static class EntryPayload
     private static bool RunsScript(ReadOnlySpan<byte> name) =>
         name.Length >= 4 && ((name[0] | 0x20, name[1] | 0x20) is ('e', 'v') or ('f', 'c'));
 
+    /// <summary>Reads the RESP bulk string at the start of <paramref name="from"/>.</summary>
     private static ReadOnlySpan<byte> Bulk(ReadOnlySpan<byte> from, out ReadOnlySpan<byte> rest)
     {
         int length = 0;

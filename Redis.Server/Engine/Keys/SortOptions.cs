@@ -93,7 +93,7 @@ internal sealed class SortOptions
 
     /// <summary>
     /// ACL key patterns cannot be checked against the keys that BY and GET compute, so the user needs read access to
-    /// all keys.
+    /// all keys. A null caller is an unrestricted user.
     /// </summary>
     private static bool MayReadAnyKey(CommandContext context, CommandArgs args) =>
         context.Caller is not { } caller

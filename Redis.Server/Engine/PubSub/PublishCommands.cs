@@ -15,6 +15,8 @@ internal static class PublishCommands
         new("publish", 3, Flags, AclCategories.None, (context, args) =>
         {
             context.Reply.Integer(context.Channels.Publish(args[1], args[2]));
+
+            // In a sharded cluster, the subscribers of the other Raft groups get the message too.
             context.Channels.ForwardToOtherGroups?.Invoke(args[1], args[2]);
         })
         { Traits = CommandTraits.TakesChannel | CommandTraits.AcceptedByFollowers },

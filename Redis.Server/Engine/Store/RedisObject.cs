@@ -39,13 +39,14 @@ internal abstract class RedisObject
     public virtual bool IsFullyExpiredAt(long now) => false;
 
     /// <summary>
-    /// Returns the value's encoding for a record; the default if it is too large or its type is never packed.
+    /// Encodes a small value as bytes, to be stored inline with its key in a "record" (a slice of a large shared
+    /// block). Returns the default if the value is too large or its type is never stored that way.
     /// </summary>
     public virtual PackedValue Pack() => default;
 
     /// <summary>
-    /// Copies data that is still in a record (<see cref="PackedValue.Open"/>) to its own memory, because the value has
-    /// outgrown the record.
+    /// A value that was opened from a record (<see cref="PackedValue.Open"/>) works on the record's bytes in place.
+    /// When the value has outgrown the record, this method copies those bytes to the value's own memory.
     /// </summary>
     public virtual void DetachFromRecord()
     {
@@ -67,9 +68,9 @@ internal abstract class RedisObject
     public abstract void AddTo(ref Digest digest);
 
     /// <summary>
-    /// Adds the contents for a <see cref="DigestView"/>, independent of encoding, in steps, and yields the number of
-    /// bytes hashed in each step. If log entries are applied between the steps, call this on a copy from
-    /// <see cref="Freeze"/>.
+    /// Hashes the contents for the comparison of replicas (<see cref="DigestView"/>), independent of the encoding.
+    /// Works in steps, and yields the number of bytes hashed in each step. If log entries are applied between the
+    /// steps, call this on a copy from <see cref="Freeze"/>.
     /// </summary>
     public abstract IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest);
 }

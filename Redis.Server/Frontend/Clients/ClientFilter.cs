@@ -51,7 +51,7 @@ internal sealed class ClientFilter
                         return false;
                     }
 
-                    filter._minAge = age;
+                    filter._minAge = age; // despite its name, MAXAGE selects the clients that are at least this old
                     break;
                 case "addr":
                     filter._address = value;

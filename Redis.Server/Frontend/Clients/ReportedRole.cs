@@ -16,20 +16,28 @@ internal enum RoleQuery
 }
 
 /// <summary>
-/// The Redis role that this node reports. A follower serves writes, but libraries send none to a replica, so a follower
-/// reports itself as a master to them. Clients that have learned the topology from SENTINEL or CLUSTER get the Raft
-/// role instead, so that the answers agree.
+/// Decides which Redis role, master or replica, this node reports to a client. A follower accepts writes and forwards
+/// them to the leader, but client libraries send no writes to a replica. So a follower normally reports itself as a
+/// master. A client that has learned the topology from SENTINEL or CLUSTER gets the real Raft role instead, so that the
+/// answers agree.
 /// </summary>
 internal sealed class ReportedRole(ClientServices services)
 {
     /// <summary>StackExchange.Redis subscribes to this channel, and queries all its nodes again on a message.</summary>
     public static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
 
+    // A time long ago. It is halved so that subtracting it does not overflow.
     private const long Never = long.MinValue / 2;
 
+    // When this node last knew a leader.
     private long _leaderKnownAt = Never;
+
+    // ServesWrites and the follower-role option, as of the last time that OnTick had the clients checked.
     private (bool Serves, FollowerRole Option) _announced;
-    private volatile bool _hasReportedOutage; // the outage may end before OnTick sees it
+
+    // Whether a client was told "replica" while this node served no writes. Such an outage may begin and end between
+    // two ticks, and the client must still be disconnected afterwards.
+    private volatile bool _hasReportedOutage;
 
     /// <summary>
     /// Whether this node accepts writes even as a follower, by forwarding them. This stays true during an election,
@@ -42,7 +50,10 @@ internal sealed class ReportedRole(ClientServices services)
             || Platform.TickCount - Volatile.Read(ref _leaderKnownAt)
                 < services.Options.Raft.ProxyResponseTimeout.TotalMilliseconds);
 
-    /// <summary>Whether the reply describes this node as a follower of the leader.</summary>
+    /// <summary>
+    /// Whether to report this node as a replica of the Raft leader. If the whole cluster replicates from an upstream
+    /// Redis (<c>Context.IsReplica</c>), a follower is always reported that way.
+    /// </summary>
     public bool IsFollower(ClientSession session, RoleQuery query) =>
         services.Host.IsFollower && (services.Context.IsReplica || !IsMaster(session, query));
 
@@ -84,9 +95,9 @@ internal sealed class ReportedRole(ClientServices services)
     }
 
     /// <summary>
-    /// A client relies on the reported role until it reconnects, so this closes the connections whose reported role has
-    /// changed, as Sentinel does after a failover. A client that takes this node for the master stays connected while
-    /// the node serves writes. Apply thread only.
+    /// Closes the connections that were told a role that is no longer right, as Sentinel does after a failover. A
+    /// client would otherwise rely on that role until it reconnects. A client that was told "master" stays connected as
+    /// long as the node serves writes. Apply thread only.
     /// </summary>
     public void DisconnectMisinformed()
     {

@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// RAFT.HEALTH: readiness, for probes and load balancers. It is answered even during a slow command or beyond
-/// maxclients. It needs no password, so it reveals only role and readiness.
+/// RAFT.HEALTH: readiness, for probes and load balancers. It is answered even while a slow command runs, or when
+/// maxclients is reached. It needs no password, so it reveals only role and readiness.
 /// </summary>
 internal static class HealthCommand
 {
@@ -24,8 +24,8 @@ internal static class HealthCommand
     ];
 
     /// <summary>
-    /// Formats the role (leader, follower or none), followed by "ready", or by "unready" or "starting" and the reason
-    /// why the node is not ready.
+    /// Formats "ROLE ready", "ROLE unready REASON" if the node was ready until recently, or else "ROLE starting
+    /// REASON". The role is leader, follower or none.
     /// </summary>
     public static string Describe(NodeReadiness readiness)
     {

@@ -8,6 +8,10 @@ namespace Redis.Server.Frontend;
 /// RAFT.NODE: parses requests to add, move and remove members, which <see cref="ClusterMembership"/> carries out. Nodes
 /// also send this command, to join and to announce a new address.
 /// </summary>
+/// <remarks>
+/// A handler returns true if it has written the reply, and false if the reply comes later. A helper that fails writes
+/// the error reply itself. So <c>!TryParse(…) || Submit(…)</c> returns true after an error, and false otherwise.
+/// </remarks>
 internal static class MemberCommands
 {
     private const CommandFlags Flags =
@@ -37,6 +41,7 @@ internal static class MemberCommands
             return true;
         }
 
+        // Subcommands that modules have registered. They take no arguments, and any node answers them.
         if (client.Services.NodeSubcommands.TryGetValue(Encoding.ASCII.GetString(args[1]), out LocalHandler? handler))
         {
             if (args.Count == 2)
@@ -81,8 +86,9 @@ internal static class MemberCommands
     }
 
     /// <summary>
-    /// ADD id host:port [LEARNER] registers a node in advance. ADD id host:port instance [cluster-name] is a node's own
-    /// request to join.
+    /// Handles two forms. With "ADD id host:port [LEARNER]", an operator registers a node before it joins. With "ADD id
+    /// host:port instance [cluster-name]", a node itself asks to join; the instance is a random id of its process. An
+    /// id of 0 asks for the next unused id.
     /// </summary>
     private static bool Add(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -144,6 +150,7 @@ internal static class MemberCommands
         return Submit(client, new(MembershipChange.Replace, 0) { Replacements = pairs });
     }
 
+    /// <summary>Whether all members support the features of a version. If not, writes an error reply.</summary>
     private static bool RequireVersion(ClientConnection client, int version, RespWriter reply)
     {
         if (client.Services.Host.GroupVersion >= version)

@@ -11,6 +11,7 @@ internal static class NodeShutdownCommand
     public static IReadOnlyList<Command> Rows { get; } =
         [new LocalCommand("raft.nodeshutdown", 2, Flags, AclCategories.None, NodeShutdown)];
 
+    /// <summary>Returns true if the reply has been written, and false if it follows after the verification.</summary>
     private static bool NodeShutdown(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         IServerHost host = client.Services.Host;

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>Formats and parses slots as CLUSTER NODES shows them: 0-8191 9000.</summary>
+/// <summary>Formats and parses lists of hash slots as CLUSTER NODES shows them, such as "0-8191 9000".</summary>
 internal static class SlotText
 {
     /// <summary>Joins slots, given in ascending order, into ranges.</summary>

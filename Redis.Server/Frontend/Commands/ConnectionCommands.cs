@@ -80,6 +80,8 @@ internal static class ConnectionCommands
         {
             reply.Error(Errors.NotInt32);
         }
+
+        // There is a topology only in a sharded cluster, which like Redis Cluster has only database 0.
         else if (number > 0 && client.Services.Topology is not null)
         {
             reply.Error(Errors.NoSelectInCluster);
@@ -107,6 +109,7 @@ internal static class ConnectionCommands
             return null; // the handler reports the error when the command runs
         }
 
+        // A member of an older release may know only database 0.
         if (number > 0 && client.Services.Host.HasOlderMember)
             return [(byte)'-', .. Errors.OnlyFirstDatabase, (byte)'\r', (byte)'\n'];
 
@@ -142,6 +145,7 @@ internal static class ConnectionCommands
     private static bool TryAuthenticate(ClientConnection client, ReadOnlySpan<byte> command, ReadOnlySpan<byte> user,
         ReadOnlySpan<byte> password, RespWriter reply)
     {
+        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users.
         AclUser? node = client.Services.NodeLogin.Find(user, password);
         if ((client.Services.Users.Authenticate(user, password) ?? node) is not { } account)
         {
@@ -154,7 +158,7 @@ internal static class ConnectionCommands
         }
 
         client.Session.IsAuthenticated = true;
-        client.Session.AdmittedAt = 0;
+        client.Session.AdmittedAt = 0; // non-zero only for a client that was let in without a password
         client.Session.Login = new ClientLogin(account, AclPassword.Hash(password), client.Services.Users.Table);
         client.Session.PeerUser = node;
         return true;
@@ -181,7 +185,7 @@ internal static class ConnectionCommands
         }
 
         // Parse all options before applying any. If one is repeated, the last wins.
-        int login = 0;
+        int login = 0; // the argument index of AUTH's user name; 0 without AUTH
         string? clientName = null;
         for (int i = 2; i < args.Count; i++)
         {
@@ -226,6 +230,8 @@ internal static class ConnectionCommands
     private static void WriteHelloReply(ClientConnection client, int version, RespWriter reply)
     {
         reply.Version = version;
+
+        // On a module's own port, such as Sentinel's, the reply has that module's mode and no role.
         IModulePort? port = client.Session.ModulePort;
         reply.MapHeader(port is null ? 7 : 6);
         reply.BulkString("server"u8);
@@ -257,7 +263,7 @@ internal static class ConnectionCommands
             client.Services.Host.ApplyLoop.Unwatch(watches);
 
         client.Requests.Watches = null;
-        client.ApplySide.EndPushes();
+        client.ApplySide.EndPushes(); // subscriptions, MONITOR and tracking
         client.Requests.ReplyMode = ReplyMode.On;
         reply.IsMuted = client.Requests.DropsReplies;
         client.Session.IsExemptFromEviction = false;
@@ -265,7 +271,7 @@ internal static class ConnectionCommands
         client.Session.Name = "";
         client.Session.Login = client.Services.Users.Anonymous;
         client.Session.PeerUser = null;
-        client.Services.Admit(client.Session);
+        client.Services.Admit(client.Session); // authenticates the client again if no password is needed
         client.Requests.AllowsFollowerReads = false;
         client.Requests.Database = 0;
         client.IsAsking = false;

@@ -12,7 +12,7 @@ internal sealed record ReplicaStatus(string Host, int Port, string State, long O
 
 /// <summary>The replication id and offsets that INFO replication and ROLE report.</summary>
 /// <param name="Id">The replication id.</param>
-/// <param name="BeforeOldest">The offset before the oldest data that is retained.</param>
+/// <param name="BeforeOldest">The offset just before the oldest data that is still available to replicas.</param>
 /// <param name="Last">The newest offset.</param>
 /// <param name="Applied">The offset that this node has applied.</param>
 /// <param name="BacklogSize">Bytes that are retained for replicas.</param>
@@ -33,7 +33,10 @@ internal interface IExternalReplication
     /// <summary>The offsets of the stream that the external replicas receive; null while there is no stream.</summary>
     ReplicationOffsets? Offsets { get; }
 
-    /// <summary>How many external replicas have acknowledged an offset, in memory or on disk. Thread-safe.</summary>
+    /// <summary>
+    /// How many external replicas have acknowledged an offset. With <paramref name="isOnDisk"/>, only those count that
+    /// have also synced it to disk. Thread-safe.
+    /// </summary>
     int CountAcknowledged(long offset, bool isOnDisk);
 
     /// <summary>Asks the external replicas to acknowledge now instead of within the next second.</summary>

@@ -3,14 +3,15 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// An RDB file that arrives in log entries. A background thread parses it into separate databases, so the cluster's
-/// data stays untouched until the file is complete.
+/// An RDB file that arrives in chunks, as Raft log entries, to replace the cluster's data (in a full sync from an
+/// upstream Redis, for example). A background thread parses it into separate databases, so the cluster's data stays
+/// untouched until the file is complete.
 /// </summary>
 internal sealed class IncomingCopy : IDisposable
 {
-    // When more bytes than this wait to be parsed, the leader stops reading the file from its source. At twice this
-    // size the apply thread blocks, so further chunks stay in the log. The limit scales with the heap, which must also
-    // hold two datasets.
+    // When more bytes than this wait to be parsed, the leader stops reading further chunks from the sender. At twice
+    // this size the apply thread blocks, so further chunks stay in the log. The limit scales with the heap, which must
+    // also hold both the old and the new dataset.
     private static readonly long MaxQueuedBytes =
         Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 64, 1024 * 1024, 32 * 1024 * 1024);
 
@@ -21,14 +22,15 @@ internal sealed class IncomingCopy : IDisposable
     private volatile Exception? _failure;
 
     /// <param name="options">The options as of the current entry, which determine the encoding of values.</param>
-    /// <param name="now">The cluster time.</param>
-    /// <param name="groupVersion">The group version as of the current entry.</param>
+    /// <param name="now">The leader's timestamp in the current entry, in Unix milliseconds.</param>
+    /// <param name="groupVersion">The feature level that all members support, as of the current entry.</param>
     public IncomingCopy(DataOptions options, long now, int groupVersion)
     {
         Databases = new Databases { Now = now };
         _reader = new RdbReader(_chunks, options)
         {
             Loader = static () => new KeyLoader(),
+            // Newer versions accept any database number that the sender uses.
             DatabaseLimit = groupVersion >= GroupVersion.SourceBypassesLimits ? int.MaxValue : options.Databases,
             GroupVersion = groupVersion,
         };

@@ -19,6 +19,7 @@ internal sealed class SystemLog(SyslogSection options, string path) : IDisposabl
 
     public void Write(DateTimeOffset time, LogVerbosity verbosity, string message)
     {
+        // The syslog severities: 7 is debug, 6 info, 5 notice and 4 warning.
         int severity = verbosity switch
         {
             LogVerbosity.Debug => 7,

@@ -30,7 +30,9 @@ internal static class PeerHandshake
 
     public const string ProxyWord = "PROXY";
 
-    /// <summary>The node id that both sides use in a handshake between shard groups.</summary>
+    /// <summary>
+    /// The placeholder for both node ids in a handshake between nodes of different shard groups (Raft groups).
+    /// </summary>
     public const int OtherGroup = 0;
 
     /// <summary>
@@ -85,6 +87,7 @@ internal static class PeerHandshake
     private static async Task<int> ExchangeAsync(Transport transport, PeerIdentity identity, int to,
         PeerPurpose purpose)
     {
+        // AUTH, if there is a login, and RAFT.PEER are pipelined. The last reply carries the version.
         byte[] login = identity.Login is var (user, password) ? RespClient.Request("AUTH", user, password) : [];
         int replies = login.Length > 0 ? 2 : 1;
         string[] words = [CommandName, Text(GroupVersion.Newest), identity.ClusterId, Text(identity.NodeId), Text(to),
@@ -127,7 +130,8 @@ internal static class PeerHandshake
 
     /// <summary>
     /// The error for a peer whose <paramref name="offered"/> protocol version is too old for this group; null if the
-    /// version is accepted.
+    /// version is accepted. <paramref name="groupVersion"/> is the version whose features the group already uses, so a
+    /// peer needs at least that version.
     /// </summary>
     public static string? VersionRefusal(long offered, int groupVersion)
     {

@@ -26,6 +26,8 @@ internal sealed class CertificateExpiryMonitor(Func<IReadOnlyList<CertificateExp
     public void Check(DateTime now)
     {
         IReadOnlyList<CertificateExpiry> current = getExpiries();
+
+        // A reload replaces the list. An unchanged list is checked only once a day.
         if (ReferenceEquals(current, _known) && now - _lastCheckedAt < Day)
             return;
 

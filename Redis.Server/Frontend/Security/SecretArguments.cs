@@ -37,11 +37,15 @@ internal sealed class SecretArguments(OptionTable options)
         "acl|setuser" => index > 1,
         "hello" => IsSecretInClauses(HelloClauses, args, 2, index),
         "migrate" => IsSecretInClauses(MigrateClauses, args, 6, index),
+
+        // Even indexes are option names, odd ones are values. An unknown name may be a misplaced password.
         "config|set" =>
             index > 1 && (index % 2 == 0 ? Find(args[index]) is null : IsSecretValue(Find(args[index - 1]))),
 
         // CONFIG GET requirepass PASSWORD is probably a mistyped CONFIG SET.
         "config|get" => index > 2 && IsSecretValue(Find(args[index - 1])) && Find(args[index]) is null,
+
+        // RAFT.CONFIG SET name value, where the name may lack its "raft." prefix.
         "raft.config" =>
             index > 1 && IsSecretInRaftConfig(Find(args[2]) ?? options.Find($"raft.{ByteText.Decode(args[2])}"), index),
 
@@ -84,6 +88,8 @@ internal sealed class SecretArguments(OptionTable options)
         return false;
     }
 
-    /// <summary>A keyword of a command and the number of arguments that follow it.</summary>
+    /// <summary>
+    /// A keyword of a command, the number of arguments that follow it, and whether they are secret.
+    /// </summary>
     private sealed record Clause(string Word, int Arguments, bool IsSecret);
 }

@@ -8,16 +8,18 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>The facts about a backup that can be read without reading all of it.</summary>
 /// <param name="Contents">The manifest.</param>
 /// <param name="HasKeys">Whether any group has a key.</param>
-/// <param name="Origins">The ids of the groups whose backups this cluster was restored from.</param>
+/// <param name="Origins">
+/// If the backed-up cluster was itself restored from backups: the ids of the groups that wrote those backups.
+/// </param>
 internal sealed record BackupSummary(BackupContents Contents, bool HasKeys, IReadOnlyList<string> Origins);
 
 /// <summary>
-/// The format of a backup: a tar archive of a manifest (<see cref="BackupContents"/>), an RDB file for each group, and
-/// the SHA-256 of all preceding bytes. It is written and read sequentially, so it can be piped.
+/// The format of a backup: a tar archive of a manifest (<see cref="BackupContents"/>), an RDB file for each Raft group
+/// (shard), and the SHA-256 of all preceding bytes. It is written and read sequentially, so it can be piped.
 /// </summary>
 /// <remarks>
-/// Release 0.2.0 wrote no SHA-256. That release stops reading after the last RDB file, so it can also restore backups
-/// that have the hash.
+/// Release 0.2.0 wrote no SHA-256. It can still restore newer backups, because it stops reading after the last RDB
+/// file.
 /// </remarks>
 internal static class BackupArchive
 {
@@ -27,7 +29,10 @@ internal static class BackupArchive
 
     // After the last header: the block with the hash, and the two empty blocks that end a tar archive.
     private const int TailLength = 3 * BlockSize;
+
+    /// <summary>The length of the CRC-64 that ends an RDB file.</summary>
     private const int ChecksumLength = 8;
+
     private const int ChunkSize = 1024 * 1024;
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
@@ -94,6 +99,8 @@ internal static class BackupArchive
             using TarReader archive = new(input, leaveOpen: true);
             BackupSummary summary = new(ReadContents(archive), HasKeys: false, []);
             long hashBytes = summary.Contents.HasHash ? BlockSize + TailLength : 0;
+
+            // Without seeking, skipping a file means reading all of it. In that case stop at the first group with keys.
             foreach (BackedUpGroup group in summary.Contents.Groups.TakeWhile(_ => input.CanSeek || !summary.HasKeys))
             {
                 TarEntry file = NextFile(archive, group);
@@ -120,7 +127,9 @@ internal static class BackupArchive
         }
     }
 
-    /// <summary>Reads the log position of each group's snapshot, by short id. It verifies no checksum.</summary>
+    /// <summary>
+    /// Reads the log position of each group's snapshot, keyed by the group's abbreviated id. Verifies no checksum.
+    /// </summary>
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public static Dictionary<string, LogPoint> ReadPositions(Stream input)
     {
@@ -131,6 +140,7 @@ internal static class BackupArchive
 
     private static InvalidDataException Truncated(Exception? cause) => new("it is truncated", cause);
 
+    /// <summary>Builds the tar header of the hash file. The hash covers this header too.</summary>
     private static byte[] HashHeader(DateTimeOffset time)
     {
         using MemoryStream bytes = new();
@@ -145,6 +155,7 @@ internal static class BackupArchive
         return bytes.ToArray()[..BlockSize];
     }
 
+    /// <summary>Builds the end of the archive: the hash in hexadecimal, padded with zeros.</summary>
     private static byte[] Tail(HashingStream hashed)
     {
         byte[] tail = new byte[TailLength];
@@ -152,7 +163,11 @@ internal static class BackupArchive
         return tail;
     }
 
-    /// <summary>Verifies the hash even if the manifest announces none, because the manifest may be corrupt.</summary>
+    /// <summary>
+    /// Verifies the archive's SHA-256. A missing hash is an error only if the manifest says that there is one
+    /// (<paramref name="isAnnounced"/>). A hash that is present is always verified, because the manifest may be
+    /// corrupt.
+    /// </summary>
     private static void CheckHash(TarReader archive, HashingStream hashed, Stream input, bool isAnnounced)
     {
         try

@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Metrics of backups and restores. Alerts and the cluster page read them by name.</summary>
+/// <summary>Metrics of backups and restores. Alerts and the monitoring web page read them by name.</summary>
 internal static class BackupMetrics
 {
     public static void Register(ClientServices services, LogArchiver archiver)
@@ -20,6 +20,8 @@ internal static class BackupMetrics
             () => archiver.OverdueSeconds, "s");
         metrics.Gauge("raft.archive.recent.gap", "1 for a day after a gap in the log archive",
             () => archiver.HasRecentGap ? 1 : 0);
+
+        // Readable by name within the server, but not published to metrics collectors.
         metrics.Unexported("raft.backup.last.age.seconds", SinceLastBackup);
 
         double? SinceLastBackup() => times.LastAt > 0 ? SecondsSince(times.LastAt) : null;

@@ -3,19 +3,20 @@ using System.Globalization;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Names of backups, such as redis-raft-20260731T041500Z-139d2eae.tar: the time, by which they sort, and the first
-/// group of the cluster, so that clusters never overwrite each other's backups. Release 0.2.0 wrote only the time.
+/// Names of backups, such as redis-raft-20260731T041500Z-139d2eae.tar. The time makes the names sort by age. It is
+/// followed by the short id of the cluster's first Raft group, so that clusters never overwrite each other's backups.
+/// Release 0.2.0 wrote only the time.
 /// </summary>
 internal static class BackupName
 {
-    /// <summary>The length of a group's short id.</summary>
+    /// <summary>The length of a short id, which is the beginning of a group's id.</summary>
     public const int ShortIdLength = 8;
 
     public const string Extension = ".tar";
 
     /// <summary>
-    /// The suffix of a file that is still being written. A store that cannot rename files instead keeps an empty marker
-    /// file with this suffix during the upload.
+    /// The suffix of a file that is still being written. Some backup stores cannot rename files. They upload under the
+    /// final name, and keep an empty file with this suffix next to it until the upload is complete.
     /// </summary>
     public const string Unfinished = ".unfinished";
 
@@ -23,7 +24,7 @@ internal static class BackupName
 
     public static string ShortId(string groupId) => groupId[..ShortIdLength];
 
-    /// <summary>Whether an operator's text, which is a prefix of an id, selects the group with this short id.</summary>
+    /// <summary>Whether an id that an operator has typed, in full or abbreviated, matches this short id.</summary>
     public static bool Matches(string shortId, string prefix) =>
         shortId.StartsWith(prefix[..Math.Min(prefix.Length, ShortIdLength)], StringComparison.OrdinalIgnoreCase);
 
@@ -37,7 +38,7 @@ internal static class BackupName
         name.EndsWith(Unfinished, StringComparison.Ordinal) && name[..^Unfinished.Length] is var target
         && (IsBackup(target) || ArchiveName.Parse(target) is not null);
 
-    /// <summary>The group in a backup's name, or null.</summary>
+    /// <summary>The short id in a backup's name, or null if the name has none.</summary>
     public static string? GroupOf(string name) =>
         name[Prefix.Length..^Extension.Length].Split('-') is [[.., 'Z'], { Length: ShortIdLength } group]
             && group.All(char.IsAsciiHexDigitLower) ? group : null;

@@ -4,7 +4,10 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The subcommands <c>backup</c>, <c>backup list</c> and <c>backup log</c>.</summary>
+/// <summary>
+/// The command-line subcommands <c>backup</c>, <c>backup list</c> and <c>backup log</c>. A "group" is one Raft group
+/// (shard) of the cluster. Options are declared as lazy values, which are read once the command line is parsed.
+/// </summary>
 internal static class BackupTool
 {
     public static Subcommand Subcommand =>
@@ -62,7 +65,8 @@ internal static class BackupTool
             foreach (IGrouping<string, LogRange> group in history.Ranges.OrderBy(range => range.First)
                 .GroupBy(range => range.Group).Where(group => BackupName.Matches(group.Key, cluster.Value ?? "")))
             {
-                // Reading ends at each gap, and continues with the next range after it.
+                // The archived log may have gaps, and Read stops at a gap. So read again from each range of entries
+                // that extends beyond "last", the index of the last entry read so far.
                 long last = 0;
                 foreach (LogRange range in group.Where(range => range.Last > last))
                 {

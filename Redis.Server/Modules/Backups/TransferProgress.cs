@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Reports the progress of a transfer every ten percent, and at least every few seconds. Small transfers are not
-/// reported.
+/// Reports the progress of a backup's or a restore's transfer every ten percent, and at least every few seconds. Small
+/// transfers are not reported.
 /// </summary>
 /// <param name="verb">The operation, such as "sent".</param>
 /// <param name="total">The total number of bytes.</param>

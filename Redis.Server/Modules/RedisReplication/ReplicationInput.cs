@@ -3,7 +3,9 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Reads a replication connection, which mixes lines and raw bytes.</summary>
+/// <summary>
+/// Reads a connection of Redis's replication protocol, which mixes text lines with raw bytes such as an RDB file.
+/// </summary>
 internal sealed class ReplicationInput(Transport transport)
 {
     private const int ReadSize = 64 * 1024;

@@ -3,7 +3,9 @@ using System.Text;
 
 namespace Redis.Server.Tools;
 
-/// <summary>Describes log entries in one line each, and selects those that an operator is looking for.</summary>
+/// <summary>
+/// For the tools that print the Raft log: describes each entry in one line, and applies the operator's filters.
+/// </summary>
 /// <param name="command">Selects entries with this command; empty for any.</param>
 /// <param name="text">Selects commands with an argument that contains this, ignoring ASCII case; empty for any.</param>
 internal sealed class EntryText(string command, byte[] text)
@@ -29,6 +31,7 @@ internal sealed class EntryText(string command, byte[] text)
         string? line;
         try
         {
+            // Strip the headers (proposal id, database, user, …) that precede the client's request.
             line = DescribeRequest(new Envelope(ProposalIdPayload.Header.Unwrap(payload)));
         }
         catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
@@ -71,8 +74,8 @@ internal sealed class EntryText(string command, byte[] text)
                 quoted.Append(value is (byte)'"' or (byte)'\\' ? "\\" : "").Append((char)value);
         }
 
-        bool isPlain = !shown.IsEmpty && quoted.Length == shown.Length && !shown.ContainsAny(" ;'"u8);
-        return (isPlain ? $"{quoted}" : $"\"{quoted}\"") + (shown.Length < word.Length ? "..." : "");
+        bool needsNoQuotes = !shown.IsEmpty && quoted.Length == shown.Length && !shown.ContainsAny(" ;'"u8);
+        return (needsNoQuotes ? $"{quoted}" : $"\"{quoted}\"") + (shown.Length < word.Length ? "..." : "");
     }
 
     private static string LineOf(CommandArgs args)
@@ -114,6 +117,8 @@ internal sealed class EntryText(string command, byte[] text)
             }
 
             CommandArgs args = _parser.Args(frames[..length]);
+
+            // For "RAFT.ONCE token command …", an idempotent request, show only the inner command.
             if (args.Count > OnceCommand.PrefixArgumentCount && args.Is(0, "raft.once"u8))
                 args = args.From(OnceCommand.PrefixArgumentCount);
 

@@ -26,7 +26,7 @@ internal static unsafe class LuaActivation
         public byte IsTailCall;
         public ushort FirstTransferred;
         public ushort TransferredCount;
-        public byte ShortSource;
+        public byte ShortSource; // the first byte of an inline, null-terminated char array
     }
 
     /// <summary>Returns the chunk name and current line. The line is -1 in a C function.</summary>

@@ -8,11 +8,16 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal static class ListPackCodec
 {
+    /// <summary>The byte that terminates a listpack.</summary>
     public const byte End = 0xFF;
 
-    /// <summary>The encoding of strings with a 6-bit length. Lower bytes are 7-bit integers.</summary>
+    /// <summary>
+    /// The encoding byte of a string, with the length in its low 6 bits. A byte below this value is itself a 7-bit
+    /// integer.
+    /// </summary>
     public const byte Text6 = 0x80;
 
+    // The other encoding bytes. The number in a name is the width in bits of the integer, or of the string's length.
     private const byte Integer13 = 0xC0;
     private const byte Text12 = 0xE0;
     private const byte Text32 = 0xF0;
@@ -108,6 +113,7 @@ internal static class ListPackCodec
         if (encoding < Integer13)
             return PackedElement.FromBytes(at.Slice(1, encoding & 0x3F));
         if (encoding < Text12)
+            // The shifts by 19 sign-extend the 13-bit integer.
             return new PackedElement((((encoding & 0x1F) << 8 | at[1]) << 19) >> 19);
         if (encoding < Text32)
             return PackedElement.FromBytes(at.Slice(2, (encoding & 0x0F) << 8 | at[1]));
@@ -115,13 +121,16 @@ internal static class ListPackCodec
         {
             Text32 => PackedElement.FromBytes(at.Slice(5, (int)BinaryPrimitives.ReadUInt32LittleEndian(at[1..]))),
             Integer16 => new PackedElement(BinaryPrimitives.ReadInt16LittleEndian(at[1..])),
-            Integer24 => new PackedElement((at[1] << 8 | at[2] << 16 | at[3] << 24) >> 8),
+            Integer24 => new PackedElement((at[1] << 8 | at[2] << 16 | at[3] << 24) >> 8), // sign-extended
             Integer32 => new PackedElement(BinaryPrimitives.ReadInt32LittleEndian(at[1..])),
             _ => new PackedElement(BinaryPrimitives.ReadInt64LittleEndian(at[1..])),
         };
     }
 
-    /// <summary>Reads the back length that ends before <paramref name="end"/>; -1 if it is malformed.</summary>
+    /// <summary>
+    /// Reads the back length that ends before <paramref name="end"/>; -1 if it is malformed. It is read backwards, 7
+    /// bits per byte, and a set high bit means that another byte precedes.
+    /// </summary>
     public static int ReadBackLength(ReadOnlySpan<byte> bytes, int end)
     {
         long size = 0;

@@ -3,7 +3,8 @@ using System.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Points in sorted sets: https://redis.io/docs/latest/commands/?group=geo (searches: <see cref="GeoSearchCommands"/>)
+/// GEOADD, GEODIST, GEOHASH and GEOPOS. A point is a sorted set member whose score is its geohash. The searches are in
+/// <see cref="GeoSearchCommands"/>. See https://redis.io/docs/latest/commands/?group=geo.
 /// </summary>
 internal static class GeoCommands
 {
@@ -27,6 +28,7 @@ internal static class GeoCommands
             return;
         }
 
+        // Validate all (longitude, latitude, member) triples before changing anything.
         for (int i = first; i < args.Count; i += 3)
         {
             if (!GeoArguments.TryParsePoint(context, args, i, out _))

@@ -33,6 +33,9 @@ internal static class HashFieldCommands
         }
 
         bool isDeleted = false;
+
+        // HGETDEL key FIELDS numfields field …: the fields begin at index 4. AddChangedField lists a removed field in
+        // the keyspace notification, and returns its second argument.
         context.Reply.ArrayHeader(args.Count - 4);
         for (int index = 4; index < args.Count; index++)
         {
@@ -54,6 +57,8 @@ internal static class HashFieldCommands
         long time = 0;
         if (expires && !HashExpiryCommands.TryParseTime(context, args, 3, from, unit, out time))
             return;
+
+        // The index of the FIELDS keyword, which is followed by numfields and the fields.
         int fields = expires ? 4 : persists ? 3 : 2;
         if (!HashExpiryCommands.TryFields(context, args, fields))
             return;
@@ -102,7 +107,9 @@ internal static class HashFieldCommands
         context.Reply.Integer(1);
     }
 
-    /// <summary>Sets a field's expiry, or deletes the field if that time has passed. Always returns true.</summary>
+    /// <summary>
+    /// Sets a field's expiry, or deletes the field if that time has passed. Always returns true, for "changed".
+    /// </summary>
     private static bool Expire(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time)
     {
         if (time > context.ExpiryCutoff)
@@ -120,6 +127,7 @@ internal static class HashFieldCommands
             HashAccess.OnFieldsRemoved(context, key, hash, "hdel"u8);
     }
 
+    /// <summary>Whether HSETEX's condition holds: FNX (none of the fields exists) or FXX (all exist).</summary>
     private static bool IsMet(CommandContext context, HashValue? hash, CommandArgs args, SetOptions options)
     {
         for (int index = options.First; options.Condition != Condition.None && index < args.Count; index += 2)
@@ -133,7 +141,8 @@ internal static class HashFieldCommands
     }
 
     /// <summary>
-    /// Whether argument <paramref name="at"/> is EX, PX, EXAT or PXAT, with the base time and unit that it implies.
+    /// Whether argument <paramref name="at"/> is EX, PX, EXAT or PXAT, which sets an expiry. The expiry in Unix
+    /// milliseconds is then <paramref name="from"/> plus the option's value times <paramref name="unit"/>.
     /// </summary>
     private static bool IsExpiry(CommandContext context, CommandArgs args, int at, out long from, out long unit)
     {
@@ -213,5 +222,8 @@ internal static class HashFieldCommands
         return false;
     }
 
+    /// <summary>
+    /// HSETEX's options. Time is the expiry in Unix milliseconds, and First is the argument index of the first field.
+    /// </summary>
     private readonly record struct SetOptions(Condition Condition, bool KeepsExpiry, long? Time, int First);
 }

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Serializes hashes as RDB, as commands and into a digest.</summary>
+/// <summary>Serializes hashes: in RDB format, as HSET commands, and into a Redis-compatible content digest.</summary>
 internal sealed class HashSerializer : ValueSerializer<HashValue>
 {
     public static HashSerializer Instance { get; } = new();
@@ -11,6 +11,9 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         dialect.HasFieldExpiries && value.Expiry is not null ? RdbType.HashMetadata
         : value.Packed != null ? RdbType.HashListPack : RdbType.Hash;
 
+    /// <summary>
+    /// Writes a listpack at once and returns null. Otherwise returns an enumeration that writes one field per step.
+    /// </summary>
     protected override IEnumerable<bool>? Write(HashValue value, RdbDialect dialect, RdbOutput output)
     {
         ExpiryTable? times = dialect.HasFieldExpiries ? value.Expiry : null;
@@ -28,6 +31,10 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         return WriteFields(value, times, output);
     }
 
+    /// <summary>
+    /// Returns an enumeration whose steps write HSET commands that recreate the hash. Returns null for a listpack or a
+    /// hash with field expiries, which are not written this way.
+    /// </summary>
     protected override IEnumerable<bool>? Rebuild(HashValue value, byte[] key, RespWriter output)
     {
         if (value is not { Packed: null, Expiry: null })
@@ -47,6 +54,8 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         // 4 is Redis's type number for a hash (OBJ_HASH).
         digest.Append(4);
+
+        // With long.MinValue as the current time, expired fields are included.
         for (HashCursor cursor = value.EnumerateFields(long.MinValue); cursor.MoveNext();)
         {
             RedisDigest pair = new();
@@ -76,6 +85,8 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         {
             Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
             long time = times.TimeOf(field.Name.AsText(scratch));
+
+            // RDB stores 0 for no expiry, and otherwise the offset from the hash's earliest expiry, plus 1.
             output.Length(time < 0 ? 0 : (ulong)(time - times.Earliest + 1));
         }
 

@@ -6,6 +6,7 @@ namespace Redis.Server.Engine;
 /// <summary>Maps an element to a HyperLogLog register and to the length of the run of zero bits in its hash.</summary>
 internal static class HllHash
 {
+    // Redis's seed, and MurmurHash64A's multiplier (M) and shift (R).
     private const ulong Seed = 0xadc83b19;
     private const ulong M = 0xc6a4a7935bd1e995;
     private const int R = 47;
@@ -15,6 +16,8 @@ internal static class HllHash
     {
         ulong hash = Murmur64A(element);
         int register = (int)(hash & (HyperLogLog.Registers - 1));
+
+        // The extra bit above the remaining hash bits bounds the count if they are all zero.
         ulong rest = (hash >> HyperLogLog.RegisterBits) | (1UL << HyperLogLog.RemainingBits);
         return (register, (byte)(BitOperations.TrailingZeroCount(rest) + 1));
     }

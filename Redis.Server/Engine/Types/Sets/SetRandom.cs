@@ -1,6 +1,8 @@
 namespace Redis.Server.Engine;
 
-/// <summary>SPOP and SRANDMEMBER. Every replica picks the same random members.</summary>
+/// <summary>
+/// SPOP and SRANDMEMBER. The random generator is deterministic, so every replica picks the same members.
+/// </summary>
 internal static class SetRandom
 {
     // As in Redis, if the popped members outnumber the rest by this factor, the rest are copied to a new set.
@@ -139,6 +141,9 @@ internal static class SetRandom
         if (count < 0)
         {
             context.Reply.ArrayHeader((int)Math.Min(-count, int.MaxValue));
+
+            // A negative count allows repeats. Nodes that discard the reply (IsMuted) skip the loop. It therefore draws
+            // from RandomForReply, which keeps the replicated generator in step on all nodes.
             DeterministicRandom random = context.RandomForReply;
             for (; count < 0 && !context.Reply.IsMuted; count++)
                 context.Reply.BulkString(set[random.Next(set.Count)]);

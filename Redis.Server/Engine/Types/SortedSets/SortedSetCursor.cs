@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine;
 
-/// <summary>A bidirectional cursor over a sorted set in either encoding. Modifying the set invalidates it.</summary>
+/// <summary>
+/// A bidirectional cursor over a sorted set in either encoding: a listpack of alternating members and scores, or a
+/// tree. Modifying the set invalidates it.
+/// </summary>
 internal ref struct SortedSetCursor
 {
     private readonly SortedSetPack _pack;
@@ -36,7 +39,8 @@ internal ref struct SortedSetCursor
             _entry.MovePrevious();
             return;
         }
-        int score = _pack.Pack.Previous(_position);
-        _position = score == ListPack.None ? ListPack.None : _pack.Pack.Previous(score);
+        int previousScorePosition = _pack.Pack.Previous(_position);
+        _position = previousScorePosition == ListPack.None
+            ? ListPack.None : _pack.Pack.Previous(previousScorePosition);
     }
 }

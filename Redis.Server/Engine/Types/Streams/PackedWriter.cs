@@ -1,6 +1,8 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Writes elements in sequence into the space that <see cref="ListPack.Extend"/> returned.</summary>
+/// <summary>
+/// Writes listpack elements in sequence into the space that <see cref="ListPack.Extend"/> has reserved.
+/// </summary>
 internal ref struct PackedWriter(Span<byte> destination)
 {
     private Span<byte> _destination = destination;
@@ -9,10 +11,10 @@ internal ref struct PackedWriter(Span<byte> destination)
     {
         int size = ListPackCodec.SizeOf(integer);
         ListPackCodec.Write(_destination, integer, size);
-        _destination = _destination[(size + 1)..];
+        _destination = _destination[(size + 1)..]; // an integer's trailing back length is always one byte
     }
 
-    /// <summary>Writes text as an element, as an integer if it is the canonical form of one.</summary>
+    /// <summary>Writes a string. If it is the canonical form of an integer, it is stored as that integer.</summary>
     public void Add(ReadOnlySpan<byte> text)
     {
         if (Numbers.TryParseInteger(text, out long integer))

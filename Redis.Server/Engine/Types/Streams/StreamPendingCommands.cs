@@ -5,8 +5,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal static class StreamPendingCommands
 {
-    // XAUTOCLAIM examines at most this many entries per requested claim, because entries that are not idle cost time
-    // too.
+    // XAUTOCLAIM examines at most COUNT times this many entries. That bounds its time when few are idle long enough.
     private const int AttemptsPerClaim = 10;
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -27,6 +26,7 @@ internal static class StreamPendingCommands
             return;
         }
 
+        // XPENDING key group [[IDLE min-idle-time] start end count [consumer]]. "at" is the index of start.
         long idle = 0, count = 0;
         StreamId from = StreamId.Min, to = StreamId.Max;
         int at = args.Count > 3 && args.Is(3, "idle"u8) ? 5 : 3;
@@ -98,6 +98,7 @@ internal static class StreamPendingCommands
             context.Reply.StreamId(entry.Id);
             context.Reply.BulkString(entry.ConsumerName);
             context.Reply.Integer(
+                // The idle time; -1 for an entry that was released (XNACK) and so has no consumer.
                 entry.Consumer is null ? -1 : Math.Max(context.LeaderClockNow - entry.DeliveryTime, 0));
             context.Reply.Integer(entry.DeliveryCount);
             count++;
@@ -146,6 +147,8 @@ internal static class StreamPendingCommands
         }
 
         context.Reply.EndDeferred(headerOffset, '*', count);
+
+        // A delivery time in the past makes an entry idle sooner, which may wake clients blocked in XREADGROUP CLAIM.
         if (count > 0 && claim.IsBackdated(context.Now))
             context.Databases.Blocked.OnEntryClaimable(context.Keyspace.Number, args[1]);
     }
@@ -185,7 +188,7 @@ internal static class StreamPendingCommands
             group.Acknowledge(id);
             context.Effects?.OnPendingEntryDropped(args[1], group, id);
             deleted.Add(id);
-            cursor = group.Pending(id, StreamId.Max);
+            cursor = group.Pending(id, StreamId.Max); // the pending list has changed, so seek again
         }
 
         context.Reply.ArrayHeader(3);

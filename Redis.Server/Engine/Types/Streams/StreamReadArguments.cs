@@ -23,7 +23,7 @@ internal readonly struct StreamReadArguments
     /// <summary>BLOCK: whether the command blocks if there are no entries.</summary>
     public bool Blocks { get; private init; }
 
-    /// <summary>The cluster time at which blocking times out.</summary>
+    /// <summary>When blocking times out, in Unix milliseconds by the leader's clock.</summary>
     public long Deadline { get; private init; }
 
     /// <summary>NOACK: whether delivered entries need no acknowledgement.</summary>
@@ -147,7 +147,8 @@ internal readonly struct StreamReadArguments
             && count is > 0 and <= MaxSmallReadCount && args.Is(args.Count - 3, "streams"u8);
 
     /// <summary>
-    /// Rewrites the command with each $ resolved to an id, so that a rerun returns the entries added since it blocked.
+    /// Builds the request that is run again when a blocked command wakes up. Each $ is replaced by the stream's id in
+    /// <paramref name="after"/>, so that the rerun returns the entries added since the command blocked.
     /// </summary>
     public byte[] BuildBlockingFrame(CommandArgs args, ReadOnlySpan<StreamId> after)
     {
@@ -172,6 +173,8 @@ internal readonly struct StreamReadArguments
                 return i;
             if (args.Is(i, "streams"u8))
                 break;
+
+            // Skip the option and its values: GROUP has two, NOACK has none, and the others have one.
             step = args.Is(i, "group"u8) ? 3 : args.Is(i, "noack"u8) ? 1 : 2;
         }
 

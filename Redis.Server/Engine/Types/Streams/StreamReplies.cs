@@ -12,6 +12,7 @@ internal static class StreamReplies
     /// <summary>Writes the cursor's current entry: its id and an array of its fields and values.</summary>
     public static void Entry(this RespWriter reply, ref StreamCursor at)
     {
+        // A muted reply is discarded (on a follower, for example), so do not decode the entry.
         if (reply.IsMuted)
             return;
         reply.ArrayHeader(2);
@@ -53,7 +54,9 @@ internal static class StreamReplies
         reply.EndDeferred(headerOffset, '*', count);
     }
 
-    /// <summary>Writes the NOGROUP error for a missing key or group.</summary>
+    /// <summary>
+    /// Writes the NOGROUP error for a missing key or group. <paramref name="where"/> is appended to the message.
+    /// </summary>
     public static void NoGroup(this RespWriter reply, ReadOnlySpan<byte> key, ReadOnlySpan<byte> group,
         ReadOnlySpan<byte> where = default) =>
         reply.Error([.. "NOGROUP No such key '"u8, .. key, .. "' or consumer group '"u8, .. group, .. "'"u8, .. where]);

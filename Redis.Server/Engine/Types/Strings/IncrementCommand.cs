@@ -3,6 +3,10 @@ using System.Text;
 namespace Redis.Server.Engine;
 
 /// <summary>INCREX of Redis 8.8: an increment with bounds and an expiry, for rate limits and quotas.</summary>
+/// <remarks>
+/// The reply is the new value and the increment that was actually applied. A result outside the bounds is clamped if
+/// the option SATURATE is given. Otherwise the key is left unchanged, and the applied increment is 0.
+/// </remarks>
 internal static class IncrementCommand
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -101,6 +105,10 @@ internal static class IncrementCommand
         ReplyFloats(context, result, applied);
     }
 
+    /// <summary>
+    /// Stores the new value and updates the expiry. <paramref name="entry"/> is the key's position in the key table, or
+    /// negative for a new key. An absolute expiry that has already passed deletes the key instead.
+    /// </summary>
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, int entry, RedisValue value,
         ReadOnlySpan<byte> eventName, in IncrementOptions options, long at)
     {

@@ -12,12 +12,13 @@ namespace Redis.Server.Modules.Monitoring;
 /// <param name="Silence">Seconds since its last message.</param>
 internal sealed record FollowerReport(int Id, long LagEntries, double? LagSeconds, double Silence);
 
-/// <summary>The option that names a certificate, and the seconds until the certificate expires.</summary>
+/// <summary>A TLS certificate: the option that configures its file, and the seconds until it expires.</summary>
 internal sealed record CertificateReport(string Option, double SecondsLeft);
 
 /// <summary>
-/// A node's contribution to the <see cref="ClusterReport"/>. Nodes of different releases exchange it as JSON, so
-/// properties must not be renamed or removed, and new properties must be optional.
+/// One node's figures for the monitoring web page, which combines those of all nodes in a <see cref="ClusterReport"/>.
+/// Nodes of different releases exchange this record as JSON, so properties must not be renamed or removed, and new
+/// properties must be optional.
 /// </summary>
 internal sealed record NodeReport
 {
@@ -30,6 +31,7 @@ internal sealed record NodeReport
     /// <summary>Unix time in milliseconds, by the node's clock.</summary>
     public required long Time { get; init; }
 
+    /// <summary>Seconds since startup.</summary>
     public required long Uptime { get; init; }
 
     /// <summary>Whether the node is the leader.</summary>
@@ -46,6 +48,7 @@ internal sealed record NodeReport
     /// <summary>The index of its last log entry.</summary>
     public required long Last { get; init; }
 
+    /// <summary>The index of its last applied entry.</summary>
     public required long Applied { get; init; }
 
     public required IReadOnlyList<FollowerReport> Followers { get; init; }
@@ -78,11 +81,12 @@ internal sealed record NodeReport
     public required double SnapshotAge { get; init; }
 
     /// <summary>
-    /// Seconds since the last backup or since startup; negative if there was no backup and none is scheduled.
+    /// Seconds since the last backup. Before the first backup: seconds since startup if backups are scheduled, and
+    /// otherwise negative.
     /// </summary>
     public required double BackupAge { get; init; }
 
-    /// <summary>backup-every, in seconds.</summary>
+    /// <summary>The interval of scheduled backups (backup-every) in seconds; 0 if none are scheduled.</summary>
     public required double BackupEvery { get; init; }
 
     /// <summary>Seconds since the last backup; null if there was none.</summary>
@@ -100,13 +104,18 @@ internal sealed record NodeReport
     /// <summary>Files found damaged since startup.</summary>
     public long DamageFound { get; init; }
 
-    /// <summary>Whether the data of the nodes differs, or that of this node recently did.</summary>
+    /// <summary>
+    /// Whether the nodes' data has diverged with no majority agreeing, or this node's data has differed from the
+    /// majority's within the last hour.
+    /// </summary>
     public bool StateDiffers { get; init; }
 
     /// <summary>Whether a restore is in progress or was interrupted.</summary>
     public bool IsRestoring { get; init; }
 
-    /// <summary>Seconds by which the log archive lags beyond its interval.</summary>
+    /// <summary>
+    /// Seconds by which the periodic copy of the Raft log to the backup store (the log archive) is overdue.
+    /// </summary>
     public double ArchiveOverdue { get; init; }
 
     /// <summary>Whether the log archive has had a gap within the last day.</summary>
@@ -114,13 +123,13 @@ internal sealed record NodeReport
 
     public required IReadOnlyList<CertificateReport> Certificates { get; init; }
 
-    /// <summary>Its metrics-port, or 0.</summary>
+    /// <summary>The port of its monitoring page (metrics-port), or 0.</summary>
     public required int PagePort { get; init; }
 
-    /// <summary>Its current activity.</summary>
+    /// <summary>Its current request rate and reply latency.</summary>
     public required Activity Now { get; init; }
 
-    /// <summary>Its activity in the last hour, oldest step first.</summary>
+    /// <summary>Its activity in the last hour, one sample per interval, oldest first.</summary>
     public required IReadOnlyList<Activity> History { get; init; }
 
     /// <summary>The latest slow commands of its clients.</summary>

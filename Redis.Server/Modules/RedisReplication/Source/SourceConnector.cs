@@ -6,7 +6,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Maintains the link to the upstream Redis while this node is the leader, and reconnects after failures.
+/// Maintains the link to the "source" (the upstream Redis named by REPLICAOF) while this node is the leader, and
+/// reconnects after failures.
 /// </summary>
 internal sealed class SourceConnector : IDisposable
 {
@@ -85,14 +86,14 @@ internal sealed class SourceConnector : IDisposable
 
     private async Task FollowAsync(long sourceId, CancellationToken stop)
     {
-        string before = "";
+        string previousReason = "";
         while (!stop.IsCancellationRequested)
         {
             string reason = await TryFollowAsync(sourceId, stop).ConfigureAwait(false);
-            if (reason != before && !stop.IsCancellationRequested)
+            if (reason != previousReason && !stop.IsCancellationRequested)
                 _logger.LogWarning("No connection to the upstream Redis: {Reason}", reason);
 
-            before = reason;
+            previousReason = reason;
             await Task.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -112,6 +113,7 @@ internal sealed class SourceConnector : IDisposable
                 return "this node is not the leader";
             }
 
+            // Discard the partial RDB file of a full sync that an earlier link did not finish.
             if (_context.Replacement.Copy is not null)
                 await proposer.AddAsync(SourceStep.FullSyncAborted, 0, default).ConfigureAwait(false);
 
@@ -135,6 +137,9 @@ internal sealed class SourceConnector : IDisposable
         }
     }
 
+    /// <summary>
+    /// Waits until this node has applied all committed entries (a read barrier); false if that fails.
+    /// </summary>
     private Task<bool> AppliedAsync()
     {
         TaskCompletionSource<bool> applied = new(TaskCreationOptions.RunContinuationsAsynchronously);

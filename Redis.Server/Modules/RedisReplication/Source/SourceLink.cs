@@ -18,14 +18,15 @@ internal enum SourceLinkState
 }
 
 /// <summary>
-/// The leader's connection to the upstream Redis, to which the cluster looks like an ordinary replica. The link sends
-/// PSYNC and proposes what it receives as log entries. It acknowledges only offsets that the cluster has applied, so
-/// WAIT on the source means that a write is committed here.
+/// The leader's connection to the "source": the upstream Redis that the cluster replicates from (REPLICAOF). To the
+/// source, the cluster looks like an ordinary replica. The link sends PSYNC and proposes what it receives as log
+/// entries. It acknowledges only offsets that the cluster has applied, so WAIT on the source means that a write is
+/// committed here.
 /// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
 internal sealed class SourceLink : IDisposable
 {
-    // The length of the marker that announces and ends an RDB file of unknown length.
+    // An RDB file of unknown length is announced as "$EOF:<marker>", and ends with the same marker of this length.
     private const int MarkerLength = 40;
 
     // The sum of these two limits fits in one log entry. A transaction longer than the first limit is split across
@@ -51,7 +52,7 @@ internal sealed class SourceLink : IDisposable
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly Timer _timer;
 
-    /// <param name="source">The source's state after all entries in the log.</param>
+    /// <param name="source">The source's address, replication id and offset, as of the last log entry.</param>
     /// <param name="clusterId">This cluster's id.</param>
     /// <param name="context">The replicated state, to which the proposed entries are applied.</param>
     /// <param name="proposer">Proposes the received data as log entries.</param>
@@ -91,6 +92,7 @@ internal sealed class SourceLink : IDisposable
         long offset = _source.Offset;
         switch (reply.Split(' '))
         {
+            // The source has this cluster's own replication id, so it replicates from this cluster: a loop.
             case ["+FULLRESYNC", var replicationId, _]
                 when DerivedReplicationId.AreSame(replicationId, _context.ReplicaFeed.Backlog.ReplicationId):
                 await BreakLoopAsync("it is a replica of this cluster").ConfigureAwait(false);
@@ -161,7 +163,10 @@ internal sealed class SourceLink : IDisposable
         _output.Flush();
     }
 
-    /// <summary>Proposes the RDB file in chunks. On completion the cluster has either adopted or refused it.</summary>
+    /// <summary>
+    /// Proposes the RDB file in chunks. Returns once the cluster has loaded the file, and throws if the cluster has
+    /// refused it.
+    /// </summary>
     private async Task CopyAsync(string replicationId, long offset)
     {
         State = SourceLinkState.Copying;
@@ -223,6 +228,7 @@ internal sealed class SourceLink : IDisposable
 
     private async Task ProposeChunkAsync(int length)
     {
+        // Backpressure: Copy parses the applied chunks in the background. Wait while its queue is full.
         while (_context.Replacement.Copy is { IsFull: true })
             await Task.Delay(RetryDelay).ConfigureAwait(false);
 
@@ -240,6 +246,9 @@ internal sealed class SourceLink : IDisposable
     private async Task FollowAsync(long offset)
     {
         int database = _context.SourceState.Source?.Database ?? 0;
+
+        // "read" counts the buffered bytes that have been parsed. "complete" counts those of them that can be proposed,
+        // which excludes an unfinished transaction unless it has reached MaxTransactionLength.
         int read = 0;
         bool isInTransaction = false;
         while (true)
@@ -258,8 +267,8 @@ internal sealed class SourceLink : IDisposable
                 complete = (isInTransaction && read < MaxTransactionLength) || refusal is not null ? complete : read;
             }
 
-            bool isAllRead = complete < MaxTransactionLength;
-            if (isAllRead && _input.Unread.Length - read > MaxCommandLength)
+            bool needsMoreInput = complete < MaxTransactionLength;
+            if (needsMoreInput && _input.Unread.Length - read > MaxCommandLength)
                 refusal ??= $"the source ran a command of more than {MaxCommandLength >> 20} MB";
 
             if (complete > 0)
@@ -275,12 +284,15 @@ internal sealed class SourceLink : IDisposable
             if (refusal is not null)
                 await RefuseAsync(refusal).ConfigureAwait(false);
 
-            if (isAllRead)
+            if (needsMoreInput)
                 await _input.ReceiveAsync().ConfigureAwait(false);
         }
     }
 
-    /// <summary>Tracks the stream's state across one command. Returns why it cannot be replicated, or null.</summary>
+    /// <summary>
+    /// Updates the selected database and the two flags for one command from the source. Returns why the command cannot
+    /// be replicated, or null.
+    /// </summary>
     private string? Inspect(ReadOnlySpan<byte> bytes, int length, ref int database, ref bool isInTransaction,
         ref bool isAckRequested)
     {
@@ -306,6 +318,7 @@ internal sealed class SourceLink : IDisposable
         return null;
     }
 
+    /// <summary>Records in the log why replication stops, and then always throws.</summary>
     private async Task RefuseAsync(string reason)
     {
         await _proposer.AddAsync(SourceStep.Refused, 0, ByteText.Encode(reason)).ConfigureAwait(false);
@@ -316,6 +329,7 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Ends a replication loop: the cluster keeps its data and becomes a master again.</summary>
     private async Task BreakLoopAsync(string reason)
     {
+        // Members of an older release do not know the LoopDetected step, so only stop replicating.
         if (_context.Version < GroupVersion.ReplicationLoops)
             await RefuseAsync(reason).ConfigureAwait(false);
 
