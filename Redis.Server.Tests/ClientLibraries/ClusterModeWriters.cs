@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using Clients;
 using NUnit.Framework;
 using StackExchange.Redis;
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using Clients;
 using NUnit.Framework;
 using StackExchange.Redis;
 
@@ -158,7 +159,7 @@ internal sealed class RetryTests() : SharedCluster(3)
     }
 
     private static string Snippet(string name) =>
-        Path.Combine(TestContext.CurrentContext.TestDirectory, "ClientLibraries", name);
+        Path.Combine(TestContext.CurrentContext.TestDirectory, "Examples", name);
 
     private string[] Ports() => [.. Cluster.Nodes.Select(node => node.Port.ToString(CultureInfo.InvariantCulture))];
 }

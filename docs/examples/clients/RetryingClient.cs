@@ -1,9 +1,9 @@
 using StackExchange.Redis;
 
-namespace Redis.Server.Tests.ClientLibraries;
+namespace Clients;
 
 /// <summary>A client that finds the leader and retries requests idempotently, so that each takes effect once.</summary>
-internal sealed class RetryingClient(IConnectionMultiplexer redis)
+public sealed class RetryingClient(IConnectionMultiplexer redis)
 {
     private static readonly string[] Again = ["MOVED", "CLUSTERDOWN", "LOADING", "NOCLUSTER", "NOTLEADER", "TIMEOUT", "TRYAGAIN", "UNBLOCKED"];
 
