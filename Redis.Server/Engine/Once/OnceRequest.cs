@@ -44,5 +44,6 @@ internal sealed record OnceWaiter(byte[] Token, ulong Fingerprint, int Slot, int
     {
     }
 
-    public OnceRequest Request => new(Token, Fingerprint, Slot, Version);
+    // Not public: a record's generated ToString boxes its public properties, which is invalid IL for a ref struct.
+    internal OnceRequest Request => new(Token, Fingerprint, Slot, Version);
 }
