@@ -56,7 +56,7 @@ public sealed record RaftOptions
     /// <summary>Snapshot chunks in flight to one peer. 1 or more, default 32.</summary>
     public int MaxSnapshotChunksInFlight { get; init; } = 32;
 
-    /// <summary>Bytes of one snapshot chunk at most. 1 or more, default 65536.</summary>
+    /// <summary>The most bytes in one snapshot chunk. 1 or more, default 65536.</summary>
     public int MaxSnapshotChunkBytes { get; init; } = 65536;
 
     /// <summary>
@@ -87,7 +87,7 @@ public sealed record RaftOptions
     public long MaxUnappliedBytes { get; init; } = 64 * 1024 * 1024;
 
     /// <summary>
-    /// How many entries that a snapshot covers are kept in the log, so that a slightly lagging follower needs no
+    /// How many entries stay in the log although a snapshot covers them, so that a slightly lagging follower needs no
     /// snapshot. 0 or more, default 10000.
     /// </summary>
     public int KeptEntries { get; init; } = 10_000;
@@ -105,11 +105,11 @@ public sealed record RaftOptions
     public int Priority { get; init; } = HighestPriority;
 
     /// <summary>
-    /// Lets the leader serve reads without a heartbeat round while it holds a lease: a majority has answered a round
-    /// that began less than the election timeout minus <see cref="LeaseMargin"/> ago (thesis, section 6.4.1). All
-    /// servers must agree on this option and on the election timeout, and the host must call
-    /// <see cref="RaftServer.Periodic"/> between receiving a read and requesting it. Reads can be stale if clocks drift
-    /// by more than the margin. Default false.
+    /// Lets the leader serve reads without a heartbeat round while it holds a lease (thesis, section 6.4.1). The leader
+    /// gets the lease when a majority answers a round. Counted from the start of that round, the lease lasts for the
+    /// election timeout minus <see cref="LeaseMargin"/>. All servers must agree on this option and on the election
+    /// timeout. The host must call <see cref="RaftServer.Periodic"/> between receiving a read and requesting it. Reads
+    /// can be stale if clocks drift by more than the margin. Default false.
     /// </summary>
     public bool LeaseReads { get; init; }
 

@@ -37,8 +37,8 @@ internal sealed class SendWindow
         if (CanMeasure || round < _round)
             return;
 
-        // The base latency is the lowest delay seen. But the link may have become slower, so the estimate is reset at
-        // the minimum window, where nothing queues.
+        // The base latency is the lowest delay seen. But the link may have become slower, so the estimate is reset
+        // whenever the window has its minimum size. At that size, no data queues on the link.
         TimeSpan delay = now - _sent;
         _latency = delay < _latency || Bytes == MinBytes ? delay : _latency;
         TimeSpan queued = delay - _latency;

@@ -177,7 +177,10 @@ public sealed class ClusterMembership : IDisposable
         }
     }
 
-    /// <summary>Verifies a claim that this node was removed, by its own log or by asking the other members.</summary>
+    /// <summary>
+    /// Verifies a claim that this node was removed. Checks the node's own configuration first, and then asks the other
+    /// members.
+    /// </summary>
     /// <returns>Null if this node was removed; otherwise why it must keep running.</returns>
     public Task<string?> VerifyRemovedAsync() => _removal.VerifyAsync();
 

@@ -38,7 +38,8 @@ internal static class Grisu
         // value = fraction * 2^power. 1075 is the exponent bias (1023) plus the 52 fraction bits.
         int power = Math.Max(biased, 1) - 1075;
 
-        // The boundaries are the midpoints to the neighbouring doubles, normalized to the upper one's exponent.
+        // The boundaries are the midpoints to the neighbouring doubles. Both are expressed with the exponent of the
+        // normalized upper boundary.
         ulong upper = (2 * fraction) + 1;
         int shift = BitOperations.LeadingZeroCount(upper);
         upper <<= shift;
@@ -119,8 +120,8 @@ internal static class Grisu
     }
 
     /// <summary>
-    /// Finds the cached power of ten that moves a binary exponent between MinExponent and MaxExponent. Returns its
-    /// significand, its binary exponent, and its negated decimal exponent.
+    /// Finds the cached power of ten that brings a binary exponent into the range from MinExponent to MaxExponent.
+    /// Returns that power's significand, binary exponent, and negated decimal exponent.
     /// </summary>
     private static (ulong Significand, int Exponent, int Power) Scale(int exponent)
     {

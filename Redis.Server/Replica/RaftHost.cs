@@ -201,7 +201,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     public void AnnounceAddress() => Consensus.Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
 
     /// <summary>
-    /// Backpressure: waits until Raft accepts more writes. If it already does, waits for the shard router instead.
+    /// Backpressure: waits until Raft accepts more writes. If Raft already accepts writes, waits until the shard router
+    /// has capacity.
     /// </summary>
     public Task WaitForCapacityAsync()
     {

@@ -178,8 +178,8 @@ internal sealed class CommandContext
     public ICaller? Caller { get; set; }
 
     /// <summary>
-    /// Records in this node's ACL log when <see cref="Caller"/> is denied access; null if the client is connected to
-    /// another node.
+    /// Adds an entry to this node's ACL log when <see cref="Caller"/> is denied access. Null if the client is connected
+    /// to another node.
     /// </summary>
     public IAclErrorObserver? DenialObserver { get; set; }
 
@@ -221,9 +221,10 @@ internal sealed class CommandContext
     public bool RepliesToScript { get; set; }
 
     /// <summary>
-    /// Random numbers that affect only the reply. Normally only the client's node builds the reply. If it drew from
-    /// <see cref="Random"/>, later commands of the entry would get different numbers there than on the other nodes, so
-    /// it draws from a copy. The exception is a reply to a script that every node builds in full.
+    /// Random numbers that affect only the reply. Normally only the client's node builds the reply. If that node drew
+    /// from <see cref="Random"/>, the entry's later commands would get different numbers on different nodes. The node
+    /// therefore draws from a copy. No copy is needed if the reply goes to a script and every node builds that reply in
+    /// full.
     /// </summary>
     public DeterministicRandom RandomForReply => RepliesToScript && !Once.MayTruncate(Reply) ? Random : Random.Copy();
 

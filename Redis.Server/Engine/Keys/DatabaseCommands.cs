@@ -151,8 +151,8 @@ internal static class DatabaseCommands
     /// <summary>
     /// Whether databases other than 0 are available; if not, replies with an error. They are available if the cluster
     /// is not sharded and all nodes support them (<see cref="GroupVersion.Databases"/>). A script may store the error
-    /// text, so it must get the same text on every replica: <paramref name="legacyError"/>, which older releases give.
-    /// A sharded cluster replies with that text too.
+    /// text, so that text must be the same on every replica. Scripts therefore get <paramref name="legacyError"/>, the
+    /// text that older releases use. A sharded cluster replies with that text too.
     /// </summary>
     private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
     {

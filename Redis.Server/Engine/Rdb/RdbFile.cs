@@ -30,8 +30,8 @@ internal static class RdbFile
     public static ReadOnlySpan<byte> StreamSupplementField => "raft-stream-supplement"u8;
 
     /// <summary>
-    /// Marks the next set as a listpack where the loader would choose a hash table, or the reverse
-    /// (<see cref="SetEncodingField"/>).
+    /// Tells the loader that the next set has the opposite encoding, listpack or hash table, to the one that the loader
+    /// would choose by default (<see cref="SetEncodingField"/>).
     /// </summary>
     public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 

@@ -84,8 +84,8 @@ internal enum RdbType : byte
     HashListPackExpiryPreRelease = 23,
 
     /// <summary>
-    /// A hash with expiring fields (7.4): the minimum expiry, then for each field its expiry (minus the minimum, plus
-    /// one; 0 for none), name and value.
+    /// A hash with expiring fields (7.4): the minimum expiry, then each field's expiry, name and value. A field's
+    /// expiry is stored as expiry - minimum + 1, or as 0 if the field does not expire.
     /// </summary>
     HashMetadata = 24,
 

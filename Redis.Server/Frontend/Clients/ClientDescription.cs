@@ -14,8 +14,8 @@ internal static class ClientDescription
     public static string Describe(ClientConnection client) => Describe(client, client.Session.LastCommand);
 
     /// <summary>
-    /// Describes a client, with the command that is executing. The last command received may be a later one of the same
-    /// pipeline.
+    /// Describes a client, with the command that is executing. In a pipeline, that command may differ from the last
+    /// command received.
     /// </summary>
     public static string DescribeWithRunningCommand(ClientConnection client) =>
         Describe(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);

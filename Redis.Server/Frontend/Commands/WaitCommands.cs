@@ -30,7 +30,8 @@ internal static class WaitCommands
     /// </summary>
     public static bool End(RequestStream client, UnblockReason reason)
     {
-        // The WAIT may still be queued after earlier writes. Create its signal now, so that it ends when it starts.
+        // The WAIT may still be queued behind earlier writes. Create its unblock signal now, so that the WAIT ends as
+        // soon as it starts.
         if (client.Wait is null
             && client.Newest is { State: RequestState.Ready, Command: { } command }
             && Rows.Contains(command))

@@ -33,8 +33,8 @@ internal interface IConsensus : IPeerReceiver
     WriteBackpressure Backpressure { get; }
 
     /// <summary>
-    /// Takes the requests that a connection has parsed since the last call. In order, proposes the writes, requests a
-    /// read index for the reads, and hands them all to the apply thread.
+    /// Takes the requests that a connection has parsed since the last call. Goes through them in order: proposes the
+    /// writes, requests a read index for the reads, and hands every request to the apply thread.
     /// </summary>
     void Submit(RequestStream stream);
 

@@ -42,8 +42,8 @@ internal abstract class ServerModule
     public virtual IModuleService? Attach(ClientServices services) => null;
 
     /// <summary>
-    /// Creates an importer of a new cluster's initial data from a further file format, such as the append-only file;
-    /// null if the module has none.
+    /// Creates an importer that reads a new cluster's initial data from an additional file format, such as the
+    /// append-only file. Returns null if the module has no importer.
     /// </summary>
     public virtual IInitialData? CreateInitialData(ServerOptions options, CommandContext context, ILogger logger) =>
         null;

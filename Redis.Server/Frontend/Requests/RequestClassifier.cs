@@ -22,8 +22,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         && !command.IsForAllGroups && command != OnceCommand.Row;
 
     /// <summary>
-    /// Whether a request is certainly a read. An FCALL that looks read-only can still turn out to be a write, so only
-    /// certain reads may be pipelined after it.
+    /// Whether a request is certainly a read. An FCALL that looks read-only can still turn out to be a write, so a
+    /// request may be pipelined after such an FCALL only if this method returns true.
     /// </summary>
     public static bool IsRead(ClientConnection client, Command? command, CommandArgs args) =>
         !client.Transaction.IsOpen && command is not null && command.Accepts(args.Count)
@@ -44,7 +44,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
 
     /// <summary>
     /// Rewrites a request, and queues or stages it. <paramref name="token"/> describes its idempotency token
-    /// (RAFT.ONCE), if any. If the token is still in the frame, the frame is already in its form for the log.
+    /// (RAFT.ONCE), if any. A frame that still contains the token already has the form that the log needs.
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
@@ -76,8 +76,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         {
             frame = WithOriginalName(command, args, frame);
 
-            // A log entry may begin with headers, two of which are encoded like commands. No real command has the same
-            // name and arity, so this check cannot fail.
+            // A log entry may begin with headers, two of which are encoded like commands. No real command has the name
+            // and arity of such a header, so this check cannot fail.
             if (!Envelope.IsBareCommand(frame.Span))
                 throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
         }

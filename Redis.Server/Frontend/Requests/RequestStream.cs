@@ -350,8 +350,8 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
 
     /// <summary>
-    /// The original command at a position in the running transaction, if the log has only a placeholder for it because
-    /// it may contain a password.
+    /// The original command at a position in the running transaction, if the log has only a placeholder for that
+    /// command. A placeholder is logged for a command that may contain a password.
     /// </summary>
     public override byte[]? UnloggedRequestAt(int position) => LocalCommands?.At(position);
 

@@ -42,7 +42,8 @@ internal struct RequestWindow
     /// <param name="bytes">The length of their replies.</param>
     public void OnDrained(long requests, long nanoseconds, long bytes)
     {
-        // The factor by which the requests since the previous call could grow (or must shrink) to meet both targets.
+        // Multiplying the number of requests since the previous call by this factor gives the largest window that meets
+        // both the time target and the byte target.
         double scale = Math.Min(TargetNanoseconds / Math.Max(1, nanoseconds - _nanoseconds),
             TargetBytes / Math.Max(1, bytes - _bytes));
         double target = (requests - _requests) * scale;

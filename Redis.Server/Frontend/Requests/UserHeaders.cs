@@ -51,8 +51,8 @@ internal sealed class UserHeaders(ClientServices services)
         byte[]? own = ForClient(user);
 
         // The one-byte DefaultUser header means that the users have never changed, so they cannot be stale. isShared
-        // means that the user is replicated through the log. An unknown user is marked so too, and therefore counts as
-        // deleted when the entry is applied.
+        // means that the user is replicated through the log. isShared is also set for an unknown user, who therefore
+        // counts as deleted when the entry is applied.
         return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
             isShared: services.Users.Replicated.TryFind(user, out _) || services.Users.Find(user) is null);
     }

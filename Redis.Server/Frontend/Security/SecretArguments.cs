@@ -57,7 +57,9 @@ internal sealed class SecretArguments(OptionTable options)
 
     private Option? Find(ReadOnlySpan<byte> name) => options.Find(ByteText.Decode(name));
 
-    /// <summary>The value of an unknown option is secret too: its name may be a mistyped requirepass.</summary>
+    /// <summary>
+    /// The value of an unknown option is secret too, because the option's name may be a mistyped requirepass.
+    /// </summary>
     private static bool IsSecretValue(Option? option) => option is null || option.Has(OptionFlags.Sensitive);
 
     private static bool IsSecretInRaftConfig(Option? option, int index) =>

@@ -41,7 +41,8 @@ internal static class RestoreAdmission
         }
         catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
         {
-            // Later fields may extend beyond these bytes. Corruption is detected by the checksum.
+            // Ignore the error: later fields may extend beyond these bytes, and the file's checksum detects real
+            // corruption.
         }
 
         return reader.UsedMemory;

@@ -210,9 +210,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     }
 
     /// <summary>
-    /// Decodes values from <paramref name="offset"/> on, and returns the number of Lua results. With
-    /// <paramref name="isAll"/>, the results are all values. Otherwise they are the next offset (-1 at the end of the
-    /// input), followed by at most <paramref name="limit"/> values.
+    /// Decodes values from <paramref name="offset"/> on, and returns the number of Lua results. If
+    /// <paramref name="isAll"/> is true, every value is decoded and returned. Otherwise the results are the next offset
+    /// (-1 at the end of the input), followed by at most <paramref name="limit"/> values.
     /// </summary>
     private int Unpack(LuaThread lua, string function, long limit, long offset, bool isAll)
     {

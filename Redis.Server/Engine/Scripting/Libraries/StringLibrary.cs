@@ -71,8 +71,8 @@ internal sealed class StringLibrary(LuaMachine machine)
 
     /// <summary>
     /// Implements Prelude.lua's helper match_at(text, pattern, from[, neverAnchored]). For the first match at or after
-    /// "from", returns its start, its end, the matched text and the captures (or the matched text again if there are
-    /// none).
+    /// "from", returns its start, its end, the matched text and the captures. If the pattern has no captures, the
+    /// matched text is returned again in their place.
     /// </summary>
     private int MatchAt(LuaThread lua)
     {

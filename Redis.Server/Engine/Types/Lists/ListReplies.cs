@@ -18,8 +18,8 @@ internal static class ListReplies
     }
 
     /// <summary>
-    /// Writes an array of <paramref name="count"/> elements, starting at <paramref name="at"/> and moving away from the
-    /// <paramref name="origin"/> end.
+    /// Writes an array of <paramref name="count"/> elements, starting at <paramref name="at"/>. The cursor moves away
+    /// from the end of the list that <paramref name="origin"/> names.
     /// </summary>
     public static void Range(RespWriter reply, QuickListCursor at, int count, ListEnd origin)
     {

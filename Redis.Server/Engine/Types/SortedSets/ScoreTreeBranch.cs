@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// An inner node of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set. For each child it stores the
-/// number of entries below it and their lower bound. Count is the number of children, and Size the number of entries in
-/// the subtree.
+/// An inner node of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set. For each child, the node stores
+/// the size and the lower bound of that child's subtree. Count is the number of children, and Size the number of
+/// entries in the subtree.
 /// </summary>
 internal sealed class ScoreTreeBranch : ScoreTreeNode
 {
@@ -61,8 +61,8 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
             return null;
         }
         ScoreTreeBranch right = new();
-        // Split in half, unless the last child has grown: then keep this node nearly full, which suits ascending
-        // inserts.
+        // Normally split this node in half. If the child that was split is the last child, keep this node nearly full
+        // instead, which suits ascending inserts.
         int kept = index == MaxChildren - 1 ? MaxChildren - 1 : MaxChildren / 2;
         MoveToRight(right, MaxChildren - kept);
         if (index + 1 > kept)

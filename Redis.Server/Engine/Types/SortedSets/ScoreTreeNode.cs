@@ -53,10 +53,10 @@ internal abstract class ScoreTreeNode
         return false;
     }
 
-    /// <summary>Moves its last <paramref name="count"/> items to the front of its right sibling.</summary>
+    /// <summary>Moves this node's last <paramref name="count"/> items to the front of the right sibling.</summary>
     protected abstract void MoveToRight(ScoreTreeNode right, int count);
 
-    /// <summary>Moves the first <paramref name="count"/> items of its right sibling to its end.</summary>
+    /// <summary>Moves the first <paramref name="count"/> items of the right sibling to the end of this node.</summary>
     protected abstract void MoveFromRight(ScoreTreeNode right, int count);
 
     protected static void MoveToRight<T>(T[] from, int fromCount, T[] to, int toCount, int moved)

@@ -56,8 +56,8 @@ internal static class SubstringCommands
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> text = value.IsNone ? default : value.AsSpan(scratch);
 
-        // As in Redis, an end before the start of the string is clamped to 0, unless both offsets are negative and
-        // reversed.
+        // As in Redis, an end offset that lies before the first byte is clamped to 0. The exception is a range in which
+        // both offsets are negative and start is greater than end.
         bool isBackwards = start < 0 && end < 0 && start > end;
         start = Math.Max(0, start < 0 ? text.Length + start : start);
         end = end < 0 ? text.Length + end : end;

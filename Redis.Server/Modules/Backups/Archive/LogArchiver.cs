@@ -59,7 +59,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     // checkpoint. -1 on other nodes.
     private long _retainAfter = -1;
 
-    /// <summary>Seconds by which the archive lags more than backup-archive-every allows. Thread-safe.</summary>
+    /// <summary>The number of seconds by which the archive's lag exceeds backup-archive-every. Thread-safe.</summary>
     public double OverdueSeconds => !IsActive ? 0 : Math.Max(0, ((services.Host.Time
         - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt))) / 1000.0) - Interval.TotalSeconds);
 
