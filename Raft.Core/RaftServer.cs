@@ -164,9 +164,9 @@ public sealed class RaftServer
     {
         get
         {
-            // A follower keeps the usual tick while it awaits a read index, has a leader message that the next tick
-            // must record, or has a leader that is not idle (QuietFor is zero). Otherwise only its election timeout
-            // matters.
+            // A follower keeps the usual tick interval in three cases: it awaits a read index, the next tick must
+            // record a message from the leader, or the leader is active (QuietFor is zero). Otherwise only its election
+            // timeout matters.
             TimeSpan usual = Options.HeartbeatInterval / 4;
             TimeSpan due = _state.Role == RaftRole.Leader
                 ? (_transfer.IsInProgress ? usual : _replication.UntilDue(usual))
@@ -319,8 +319,8 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Sends the entries proposed and starts confirming the reads requested since the last call, as far as flow control
-    /// allows. Call it once after each batch of inputs.
+    /// Sends newly proposed entries, and starts confirming newly requested reads, as far as flow control allows. Call
+    /// it once after each batch of inputs.
     /// </summary>
     public void Replicate()
     {
@@ -336,9 +336,9 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Sends a member the commit index now instead of with the next append or heartbeat, for example because it
-    /// forwarded a proposal and is waiting for it. Does nothing if the member already has it or this server is not the
-    /// leader.
+    /// Sends a member the commit index now, instead of with the next append or heartbeat. This helps, for example, a
+    /// member that is waiting for a forwarded proposal to commit. Does nothing if the member already has the commit
+    /// index, or if this server is not the leader.
     /// </summary>
     /// <param name="nodeId">The member's id.</param>
     public void TellCommitted(int nodeId)

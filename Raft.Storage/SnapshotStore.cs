@@ -370,7 +370,7 @@ public sealed class SnapshotStore : IDisposable
 
     /// <summary>
     /// Replaces the snapshot in two renames. The old snapshot is still open, and Windows refuses to rename another file
-    /// over an open one. It does allow renaming the open file itself, so that is moved away first.
+    /// over an open one. It does allow renaming the open file itself, so the old snapshot is moved away first.
     /// <see cref="RecoverDisplaced"/> handles a crash between the two renames.
     /// </summary>
     private void Displace(string temporary)

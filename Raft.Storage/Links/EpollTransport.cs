@@ -85,9 +85,9 @@ internal sealed partial class EpollTransport : Transport
                 int received = Receive(buffer.Span);
                 if (received >= 0)
                 {
-                    // After a short read the socket is empty, and epoll reports the next data. Set the flag again, so
-                    // that the next call reads without waiting, in two cases: after a full read, more data may be
-                    // waiting; and after the stream has ended, epoll does not report the end again.
+                    // After a short read the socket is empty, and epoll reports the next data. In two other cases, the
+                    // next call must read without waiting. If this read filled the buffer, more data may be waiting. If
+                    // the stream has ended, epoll does not report the end again.
                     if (received == buffer.Length || _hasEnded)
                         _readable.Set();
 

@@ -12,8 +12,8 @@ namespace Raft.Storage;
 /// </summary>
 /// <param name="machine">The program's state machine.</param>
 /// <param name="getBlockedReason">
-/// Returns null if a digest can be taken now. While the state does not match the last applied entry, returns the
-/// reason.
+/// Returns null if a digest can be taken now. Otherwise returns the reason why the state does not currently match the
+/// last applied entry.
 /// </param>
 /// <param name="isSupportedByAll">Returns whether all members run a release that can compare digests.</param>
 /// <param name="options">The node's settings.</param>

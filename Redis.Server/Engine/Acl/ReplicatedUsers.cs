@@ -7,7 +7,8 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// The ACL users that were changed by ACL SETUSER and DELUSER through the log. They are identical on all nodes and
 /// saved in snapshots. A "local" user, in contrast, comes from a node's own configuration, and is hidden by a
-/// replicated user of the same name. Deleting such a user leaves a tombstone, which keeps the local user hidden.
+/// replicated user of the same name. Deleting that replicated user leaves a tombstone, which keeps the local user
+/// hidden.
 /// </summary>
 /// <param name="table">The command table that permissions refer to.</param>
 /// <param name="changed">Called on the apply thread with the name of each changed user.</param>
@@ -147,7 +148,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     /// <summary>
     /// Writes only the users. The revision and the lock time are left out of the digest by which members compare their
-    /// states, because snapshots of release 0.2.0 lack them, so upgraded members may have different values.
+    /// states. Snapshots of release 0.2.0 lack these two values, so the values may differ between upgraded members.
     /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {

@@ -5,9 +5,10 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// A log entry with the leader's answer to a query from a running Lua script. Every node runs the script, and must get
 /// the same result. Two things would differ between nodes: whether a long-running script may continue (the verdict),
-/// and the reply to a node-local command such as INFO. At each such point (a query), the script waits for the leader's
-/// answer. Layout: kind, the script's log index (8 bytes, little-endian), the query's sequence number within the script
-/// (4), verdict (1), reply (the rest). If the log has several answers to a query, the first wins.
+/// and the reply to a node-local command such as INFO. Whenever the script needs one of these, it makes a query and
+/// waits for the leader's answer. Layout: kind, the script's log index (8 bytes, little-endian), the query's sequence
+/// number within the script (4), verdict (1), reply (the rest). If the log has several answers to a query, the first
+/// wins.
 /// </summary>
 internal static class ScriptAnswerPayload
 {

@@ -3,8 +3,9 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// A log entry that removes the blocked commands (BLPOP, …) of a node that has left or restarted, since their clients
 /// are gone. Layout: kind (1 byte), node id (4), session id (8). A session is one run of the node's process, and the
-/// entry names the current one. That session's commands stay blocked, and all other commands of the node are removed.
-/// Session 0 removes them all. Used only once all members support <see cref="GroupVersion.ProposalIds"/>.
+/// entry names the node's current session. That session's commands stay blocked, and the node's other blocked commands
+/// are removed. A session id of 0 removes all of the node's blocked commands. Used only once all members support
+/// <see cref="GroupVersion.ProposalIds"/>.
 /// <para>
 /// After an election, blocked commands are suspended until their node confirms that the clients still wait
 /// (<see cref="GroupVersion.SuspendedWaits"/>). This entry also serves as that confirmation for the named session.

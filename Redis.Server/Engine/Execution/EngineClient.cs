@@ -25,8 +25,8 @@ internal abstract class EngineClient
     public abstract IDenialObserver DenialObserver { get; }
 
     /// <summary>
-    /// Returns the original of a request in the running transaction. A request that may contain a password is kept out
-    /// of the Raft log, which holds a placeholder instead. Null for any other request.
+    /// Returns a request of the running transaction that was kept out of the Raft log because it may contain a
+    /// password. The log holds a placeholder instead. Returns null if the request at this position was logged normally.
     /// </summary>
     public abstract byte[]? UnloggedRequestAt(int position);
 

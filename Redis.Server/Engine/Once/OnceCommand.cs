@@ -86,10 +86,10 @@ internal static class OnceCommand
         Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, needsCallerRights);
 
     /// <summary>
-    /// Derives the current fingerprint from the legacy one, once all members support it. Two things are added. First,
-    /// all bytes of a long request. Second, the calling user, if the request can read keys that are not among its
-    /// arguments (a script or SORT); otherwise another user could fetch the stored reply and see those keys. All
-    /// unrestricted users count as one user.
+    /// Derives the current fingerprint from the legacy one. Once all members support the current fingerprint, it also
+    /// covers all bytes of a long request. For a script or SORT, it covers the calling user too, because such a request
+    /// can read keys that are not among its arguments. Without the user in the fingerprint, another user could fetch
+    /// the stored reply and see those keys. All unrestricted users count as one user.
     /// </summary>
     /// <remarks>Other requests need no user, because whoever may send them may also read their reply.</remarks>
     private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,

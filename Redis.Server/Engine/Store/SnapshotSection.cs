@@ -14,7 +14,7 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
 {
     // Keys that are saved early appear out of order in the file. They are listed in auxiliary RDB fields, so that the
     // loader can restore the order. Each key takes two 4-byte numbers: its position in the file, and its original table
-    // index. This is the maximum size of one such field.
+    // index. This constant is the maximum size of one auxiliary field.
     private const int OrderFieldLength = 64 * 1024;
 
     private ExpiryHeap _expiries = null!;

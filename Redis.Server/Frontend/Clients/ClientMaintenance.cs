@@ -5,8 +5,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Periodic maintenance of client connections. Ten times a second it enforces maxmemory-clients, retries subscriptions
-/// that wait for a leader, updates the master or replica role that clients are told, and samples the rates that INFO
-/// reports. Once a second it closes connections that have exceeded the idle timeout or the soft output limit, and
+/// that wait for a leader, updates the role (master or replica) that is reported to clients, and samples the rates that
+/// INFO reports. Once a second it closes connections that have exceeded the idle timeout or the soft output limit, and
 /// releases the spare buffers of inactive connections.
 /// </summary>
 internal sealed class ClientMaintenance(

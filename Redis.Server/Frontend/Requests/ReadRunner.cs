@@ -159,9 +159,9 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             && loop.ClusterTime < _now;
 
     /// <summary>
-    /// Turns an FCALL into a write, and returns false if that is impossible. The call was classified as a read by an
-    /// old version of the function, but the version that has been applied since may write. The client's requests stay
-    /// in order, because its connection holds back writes while an FCALL read is in flight.
+    /// Turns an FCALL into a write, and returns false if that is impossible. The call was classified as a read because
+    /// the function was read-only. The function has since been replaced, and its new version may write. The client's
+    /// requests stay in order, because its connection holds back writes while an FCALL read is in flight.
     /// </summary>
     private bool TryPromote(RequestStream stream, ClientRequest read)
     {

@@ -71,8 +71,8 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         _reply.Version = stream.ProtocolVersion;
         _reply.IsMuted = stream.WantsNoReply;
 
-        // These reads wait for a read index (Confirming) or for a log entry (Repeating). During a script, a read gets
-        // BUSY or returns no data, so it need not wait.
+        // These reads wait for a read index (Confirming) or for a log entry (Repeating). During a script they need not
+        // wait: most reads get BUSY, and the few commands that are allowed do not read the dataset.
         if (request.State is RequestState.Confirming or RequestState.Repeating)
             request.MarkReady();
 

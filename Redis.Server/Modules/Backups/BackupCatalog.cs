@@ -29,9 +29,9 @@ internal sealed class BackupCatalog
         ];
         _all.ForEach(Assign);
 
-        // Assign groups the backups by the one group id in their file names, and reads only the newest manifest for
-        // each id. If that group was removed at some point, one cluster now appears as two. The oldest manifest may
-        // still list the removed group, so read it too and merge such clusters.
+        // Each file name holds one group id. The Assign method sorts the backups into clusters by that id, and reads
+        // only the newest manifest for each id. If that group was removed at some point, one cluster now appears as
+        // two. The oldest manifest may still list the removed group, so read it too and merge such clusters.
         foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
         {
             if (oldest.Summary is { } summary)
@@ -60,8 +60,8 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>
-    /// Selects the newest backup of the cluster to restore, which is inferred if the store holds several; null if there
-    /// is no backup.
+    /// Selects the newest backup of the cluster to restore; null if there is no backup. If the store holds backups of
+    /// several clusters, this method infers which cluster is meant.
     /// </summary>
     /// <param name="clusterId">A prefix of the id of one of its groups; empty for any.</param>
     /// <param name="targetGroups">Returns the ids of the groups that are restored into.</param>
@@ -117,8 +117,8 @@ internal sealed class BackupCatalog
         StoredBackup oldestKept = new(_store, written, isMarked: false);
         foreach ((int newer, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
         {
-            // The backups come newest first, and include those whose cluster is unknown. Of the latter, only damaged
-            // ones are deleted, and only if at least `keep` other backups (counting `written`) precede them.
+            // The backups come newest first, and include those whose cluster is unknown. A backup of an unknown cluster
+            // is deleted only if it is damaged and at least `keep` backups are newer. `written` counts as newer.
             bool isOwn = own.Backups.Contains(backup);
             if (isOwn && complete < keep && backup.IsComplete)
                 (complete, oldestKept) = (complete + 1, backup);

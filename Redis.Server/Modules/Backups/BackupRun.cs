@@ -61,8 +61,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
     /// <summary>
     /// Pauses slot migrations, streams a snapshot of every group into the store, and verifies the stored file. The
-    /// groups take their snapshots at different moments, so a key that migrated meanwhile could be missing from all of
-    /// them. If any key has moved, the method starts again.
+    /// groups take their snapshots at different moments, so a key that migrated meanwhile could be missing from every
+    /// snapshot. If any key has moved, the method starts again.
     /// </summary>
     private (string Name, BackupContents Contents) Write()
     {

@@ -58,8 +58,8 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
 
     /// <summary>
     /// Whether the backup was written completely. An atomic store never shows a partial file. In other stores, the
-    /// absence of a marker file proves completeness, except for old releases, which wrote no markers (and no group in
-    /// the name). In the remaining cases the whole file is read and verified.
+    /// absence of a marker file proves completeness. The exception is a backup whose name has no group id: it comes
+    /// from an old release, which wrote no markers. Such a backup, or one with a marker, is read in full and verified.
     /// </summary>
     public bool IsComplete => store.IsAtomic ? Summary is not null : (!isMarked && NamedGroup is not null) || Verify();
 

@@ -2,9 +2,10 @@ namespace Redis.Server.Engine;
 
 /// <summary>List commands that wait for an element: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BLMPOP.</summary>
 /// <remarks>
-/// If no list has an element, <c>TryWait</c> blocks the command, which is run again when a key gets one. Inside MULTI
-/// and scripts <c>TryWait</c> returns false, and the command replies as on a timeout. <c>MayTake</c> is false only
-/// while the cluster has members of release 0.1.0, where a woken command may pop only from the key that woke it.
+/// If no list has an element, <c>TryWait</c> blocks the command, which is run again when one of its lists gets an
+/// element. Inside MULTI and scripts <c>TryWait</c> returns false, and the command replies as on a timeout.
+/// <c>MayTake</c> is false only while the cluster has members of release 0.1.0. In that release, a woken command may
+/// pop only from the key that woke it.
 /// </remarks>
 internal static class BlockingListCommands
 {

@@ -73,8 +73,8 @@ internal struct SortedSetPack
     private readonly int Next(int position) => _pack.Next(_pack.Next(position));
 
     /// <summary>
-    /// Counts the entries before <paramref name="bound"/> from <paramref name="position"/> on, and returns the position
-    /// of the first entry after it.
+    /// Starts at <paramref name="position"/>, and skips and counts the entries below <paramref name="bound"/>. Returns
+    /// the position of the first entry that was not skipped.
     /// </summary>
     private readonly int SkipBelow<TBound>(TBound bound, int position, out int count)
         where TBound : IScoreBound, allows ref struct

@@ -170,8 +170,9 @@ internal static class StreamReadCommands
         reply.EndDeferred(offset, reply.Version == 3 ? '%' : '*', count);
 
     /// <summary>
-    /// Blocks the client until entries arrive, or replies with null if the command must not block. The command is
-    /// stored for its rerun with each "$" replaced by the id in <paramref name="after"/>.
+    /// Blocks the client until entries arrive, or replies with null if the command must not block. A blocked command is
+    /// stored so that it can run again. In the stored copy, each "$" is replaced by the corresponding id in
+    /// <paramref name="after"/>.
     /// </summary>
     private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
         ReadOnlySpan<StreamId> after)
