@@ -7,8 +7,8 @@ internal sealed class Compaction(RaftState state)
 {
     public void SnapshotTaken(SnapshotId id)
     {
-        // A new snapshot may end at the same entry as the previous one, yet differ in its bytes. It has replaced the
-        // previous file, so use its id.
+        // A new snapshot may end at the same entry as the previous one, yet differ in its bytes. The new file has
+        // replaced the previous file, so use the new snapshot's id.
         if (state.Snapshot is { } latest && latest.Id.Last == id.Last)
             state.Snapshot = latest with { Id = id };
 

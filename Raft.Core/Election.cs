@@ -91,7 +91,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Starts a pre-vote unless leader stickiness forbids it. A candidate votes for itself, so stickiness applies.
+    /// Starts a pre-vote unless leader stickiness forbids it. Stickiness restricts voting, and it applies here because
+    /// a candidate votes for itself.
     /// </summary>
     public void PreVoteUnlessSticky(string reason)
     {
@@ -155,7 +156,8 @@ internal sealed class Election
                 from, new VoteReply(wouldGrant ? request.Term : _state.Term, IsPreVote: true, wouldGrant,
                     _state.StoreId));
             // The request may also change this server's own plans. In the last case below, the sender refused our
-            // pre-vote earlier, but has now lost the leader too. Its log is too old to get our vote, so we ask again.
+            // pre-vote earlier, but has now lost contact with the leader too. The sender's log is too old to get our
+            // vote, so we repeat our own pre-vote.
             if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)
                 CampaignIfMoreUpToDate(request);
             else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
@@ -270,7 +272,7 @@ internal sealed class Election
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isContested
                 && _votes.ContainsValue(false):
                 // Probably a split vote in which the deciding vote is that of the failed leader. Retry early instead of
-                // waiting for it.
+                // waiting for that vote.
                 _isContested = true;
                 RetryWithin(_retryFraction);
                 _retryFraction = Math.Min(1, 2 * _retryFraction);

@@ -8,7 +8,7 @@ internal sealed class RaftInvariants(RaftServer server)
 {
     private readonly RaftState _state = server.State;
 
-    // The values at the previous check. A peer's store id identifies its disk, and changes when that is wiped.
+    // The values at the previous check. A peer's store id identifies its disk, and changes when the disk is wiped.
     private readonly Dictionary<int, (long StoreId, long Match)> _matches = [];
     private (long Term, int VotedFor) _vote = (server.Term, server.VotedFor);
     private (long Committed, long Delivered, long Applied) _progress;

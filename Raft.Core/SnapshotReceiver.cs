@@ -28,7 +28,8 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
         // A snapshot of entries that are already committed here is needed only to replace a faulty state machine.
         if (snapshot.Last.Index <= state.Committed && !state.IsRepairedBy(snapshot.Last))
         {
-            // The log already has everything that the snapshot covers. Report it as installed once that is durable.
+            // The log already has everything that the snapshot covers. Report the snapshot as installed once those
+            // entries are durable.
             Reply(from, snapshot, snapshot.Size, isInstalled: state.Synced >= snapshot.Last.Index);
             return;
         }

@@ -1,8 +1,8 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// The open segment files of the Raft log, by sequence number. The log's sync thread writes and removes them, and the
-/// consensus thread reads entries from them that are no longer cached.
+/// The open segment files of the Raft log, by sequence number. The log's sync thread writes and removes the files. The
+/// consensus thread reads an entry from its file if the entry is no longer cached.
 /// </summary>
 /// <remarks>
 /// Some removed segments are kept as spare files for recycling, unless disk space is low. At a steady write rate,
@@ -50,7 +50,7 @@ internal sealed class SegmentSet : IDisposable
     /// <summary>The damaged segments that have not been deleted yet.</summary>
     public SegmentFile[] Damaged => _damaged;
 
-    /// <summary>Records the first damage that is found in a segment, unless it has been removed.</summary>
+    /// <summary>Records the first damage that is found in a segment, unless the segment has been removed.</summary>
     public void ReportDamage(SegmentFile segment, FileDamage damage)
     {
         lock (_gate)

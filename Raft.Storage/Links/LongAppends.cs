@@ -10,8 +10,8 @@ namespace Raft.Storage.LowLevel;
 /// <para>
 /// Appends must still arrive in order. If a later append overtook the large one, the follower would reject it, and the
 /// leader would send everything again. So until the large append is answered, every later append follows it on the
-/// lane. In place of each, the main connection carries a heartbeat whose previous entry is the one before the large
-/// append, which the follower can accept without the large append.
+/// lane. For each append on the lane, the main connection carries a heartbeat instead. That heartbeat names the entry
+/// before the large append as its previous entry, so the follower can accept it before the large append arrives.
 /// </para>
 /// <para>
 /// Heartbeats are also sent over the lane. If the acknowledgement of the large append is lost, the reply to such a

@@ -4,7 +4,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Carries the requests of <see cref="ClusterMembership"/> to other nodes, in the wire format of the program that
-/// implements it. Every method throws <see cref="IOException"/> if it gets no reply, even if the cause is cancellation.
+/// implements this interface. Every method throws <see cref="IOException"/> if it gets no reply, even if the cause is
+/// cancellation.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public interface IMembershipProtocol

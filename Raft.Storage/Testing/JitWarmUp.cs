@@ -5,7 +5,8 @@ namespace Raft.Storage;
 
 /// <summary>
 /// Warms up the JIT compiler by running one failover on an in-memory cluster when the process starts. Otherwise the
-/// election code would be compiled during the first real failover, which takes longer than the election itself.
+/// election code would be compiled during the first real failover, and compiling it takes longer than the election
+/// itself.
 /// </summary>
 internal static class JitWarmUp<TResult>
 {

@@ -8,7 +8,8 @@ namespace Redis.Server;
 /// <see cref="RequestSubmitter"/>. Committed entries, confirmed reads and failures come out through the callbacks,
 /// which run under the consensus lock (the lock that guards the Raft server) and only queue work for the
 /// <see cref="ServerApplyLoop"/>. A <see cref="Proposer"/> identifies who waits for the outcome: either a client's
-/// request, given by the connection's request queue (its "stream") and a sequence number, or an internal callback.
+/// request or an internal callback. A request is identified by its connection's request queue (the "stream") and a
+/// sequence number.
 /// </summary>
 internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposable
 {

@@ -45,8 +45,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     public BlockedRequests Blocked { get; }
 
     /// <summary>
-    /// The leader's decisions for a running script, such as whether it may continue, which all nodes must follow. Its
-    /// IsStale means that a script was abandoned halfway, so that the state is unusable until a snapshot replaces it.
+    /// The leader's decisions for a running script, such as whether the script may continue. All nodes must follow
+    /// these decisions. If <c>IsStale</c> is set, a script was abandoned halfway, and the state is unusable until a
+    /// snapshot replaces it.
     /// </summary>
     public ScriptAnswers ScriptAnswers { get; }
 
@@ -254,8 +255,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
         SetApplied(entry.Id, entry.Time);
 
-        // Reply to the client. If the command has blocked and no client here waits for it, report it: its client may be
-        // gone.
+        // Reply to the client. If the command has blocked and no client here waits for it, tell the reconciler, because
+        // the client may be gone.
         if (request is not null)
             Answer(stream!, request, entry);
         else if (_context.Waiting.IsWaiting)
@@ -285,10 +286,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     {
         if (_runner.IsUndecided)
         {
-            // This EXEC did not run, because the replicas could not tell whether its watched keys had changed. Only the
-            // client's node, this one, has tracked the keys up to this entry, but all nodes track them from now on. If
-            // this node has seen no change, it proposes the EXEC again, and every replica can decide that attempt.
-            // Otherwise the EXEC is aborted.
+            // This EXEC did not run, because the replicas could not tell whether its watched keys had changed. Up to
+            // this entry, only this node (the client's node) has tracked the keys, but all nodes track them from now
+            // on. If this node has seen no change, it proposes the EXEC again, and every replica can decide that
+            // attempt. Otherwise the EXEC is aborted.
             write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {

@@ -25,7 +25,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private readonly HashSet<EntryPosition> _beingRemoved = [];
     // Measures how long the leader has been unreachable.
     private readonly StallTimer _cutOff = new(time);
-    // Measures how long the first waiter whose timeout has passed has stayed blocked.
+    // Measures how long the first overdue waiter has stayed blocked past its timeout.
     private readonly StallTimer _overdue = new(time);
     // When each waiter of this node's clients times out, by the monotonic clock.
     private Dictionary<EntryPosition, long> _dueAt = [];
@@ -129,8 +129,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
 
     /// <summary>
     /// Only a log entry can end a blocked command, so without a working leader clients would wait forever. This method
-    /// sends them an error in two cases: this node has had no leader for raft.proxy-response-timeout, or the command's
-    /// own timeout passed that long ago. The client can then try another node.
+    /// sends a client an error if this node has had no leader for the duration of raft.proxy-response-timeout. It also
+    /// does so if the command is still blocked that long after its own timeout. The client can then try another node.
     /// </summary>
     private void AbandonStalledWaits(bool isCutOff)
     {

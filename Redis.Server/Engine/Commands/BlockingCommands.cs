@@ -216,7 +216,8 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>
-    /// Removes a node's waiters from before its last restart, and reactivates its other, suspended waiters.
+    /// Removes the waiters that a node had before its last restart. Reactivates the node's remaining waiters if they
+    /// are suspended.
     /// </summary>
     /// <param name="node">The node id.</param>
     /// <param name="currentSession">The node's current session id; 0 if the node is gone.</param>

@@ -41,7 +41,7 @@ internal sealed class CommandDocs
     {
         if (!TryFind(command, out JsonElement docs))
         {
-            // A command without documentation, such as this server's own, is presented as a module command.
+            // A command without documentation, such as one that only this server has, is presented as a module command.
             reply.MapHeader(1);
             reply.BulkString("group"u8);
             reply.BulkString("module"u8);

@@ -25,7 +25,8 @@ internal static class ObjectCommands
     {
         if (!TryFind(context, args[2], out RedisValue value))
             return;
-        // Redis 7.0 has no listpack encoding for lists and sets, so its format reports the encodings that it would use.
+        // Redis 7.0 has no listpack encoding for lists and sets. A reply in Redis 7.0's format therefore names the
+        // encoding that Redis 7.0 would use instead.
         context.Reply.BulkString(value.Type switch
         {
             RedisType.List when context.Reply.UsesRedis70Format => "quicklist",

@@ -140,7 +140,7 @@ internal sealed class OnceExecutor(CommandContext context)
             Store(request, CapturedReply.Written);
             Send(CapturedReply.Written, request.Version, reply);
         }
-        else if (!context.Waiting.IsServing) // blocked for the first time; a command that blocks again has its token
+        else if (!context.Waiting.IsServing) // a command that blocks again already has its token attached
         {
             context.Databases.Blocked.AttachToken(context.Entry, new OnceWaiter(request));
         }

@@ -21,8 +21,9 @@ internal sealed class RdbReader
     private readonly RdbValueReader _values;
     private readonly List<LoadedDatabase> _databases = [];
 
-    // This server's snapshots use Redis 7.0's format. State that this format lacks is stored in auxiliary fields just
-    // before its key. Each of these four buffers one kind of field, and applies it to the next value.
+    // This server's snapshots use Redis 7.0's format. If this format cannot hold part of a key's state, that part is
+    // stored in auxiliary fields just before the key. Each of the four objects below holds one kind of auxiliary field,
+    // and applies it to the next value that is read.
     private readonly HashFieldExpiries _fieldExpiries = new();
     private readonly ConsumerActiveTimes _activeTimes = new();
     private readonly SetEncodingField _setEncoding = new();
@@ -259,8 +260,8 @@ internal sealed class RdbReader
 
         if (name.AsSpan().SequenceEqual(RdbFile.FormatField))
         {
-            // This server wrote the file. Reject it if a later release did, because it may hold state that this release
-            // would ignore.
+            // Some release of this server wrote the file. Reject a file from a later release, because it may hold state
+            // that this release would ignore.
             if (!RdbFormat.IsKnown(_version, GroupVersion))
                 throw new RdbUnsupportedException($"RDB version {_version} is not one of 1 to {RdbFormat.NewestOf(GroupVersion)}");
 

@@ -48,8 +48,8 @@ internal static class FunctionCommands
             return;
         string name = found.Function.Name;
 
-        // Once all members support it, only the part of the library's code that this function needs is run. All must
-        // switch together, because they must count the same number of Lua instructions.
+        // Run only the part of the library's code that this function needs, provided that all members support this. All
+        // members must switch together, because they must count the same number of Lua instructions.
         bool isPart = context.Version >= GroupVersion.LibraryParts;
         int code = isPart ? context.Scripts.Libraries.PartFor(found.Library, name) : found.Library.Compiled;
         context.Scripts.Engine.RunFunction(code, isPart, name, run, args, keys);

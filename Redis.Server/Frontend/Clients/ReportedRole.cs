@@ -32,7 +32,7 @@ internal sealed class ReportedRole(ClientServices services)
     // When this node last knew a leader.
     private long _leaderKnownAt = Never;
 
-    // ServesWrites and the follower-role option, as of the last time that OnTick had the clients checked.
+    // The values of ServesWrites and the follower-role option when OnTick last scheduled DisconnectMisinformed.
     private (bool Serves, FollowerRole Option) _announced;
 
     // Whether a client was told "replica" while this node served no writes. Such an outage may begin and end between

@@ -50,8 +50,9 @@ internal static class ServerCommands
         HashSet<string> sections = SectionsIn(args);
         ClientSession session = client.Session;
         session.OnInfo(sections);
-        // A follower may present itself as a master, because client libraries send no writes to a replica. They decide
-        // that from INFO replication, so this answer is recorded, and the client is disconnected if it becomes wrong.
+        // A follower may present itself as a master, because client libraries send no writes to a replica. Those
+        // libraries take the role from INFO replication. The reported role is therefore recorded, and the client is
+        // disconnected if that role becomes wrong.
         ReportedRole role = client.Services.Role;
         bool isFollower = sections.Contains("replication")
             ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);

@@ -219,9 +219,10 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     /// <summary>
-    /// Whether the request must be checked against up-to-date ACL users, because this node decides it alone and may not
-    /// have applied the latest ACL change. This covers NOPERM errors, NOAUTH errors if the default user is replicated,
-    /// and accepted local commands such as AUTH. The handshake of another node never waits.
+    /// Whether the request must be checked against up-to-date ACL users. This node decides some requests alone, but may
+    /// not have applied the latest ACL change. These are requests that would get NOPERM, and accepted local commands
+    /// such as AUTH. If the default user is replicated, requests that would get NOAUTH are included too. The handshake
+    /// of another node never waits.
     /// </summary>
     private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
         needsAuth || isDenied
@@ -230,8 +231,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
             : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
 
     /// <summary>
-    /// Whether the request could fail because this node exceeds maxmemory. It may be refused here. A script is instead
-    /// logged with an out-of-memory flag, and may fail when it is applied.
+    /// Whether the request could fail because this node exceeds maxmemory. This node may refuse such a request on
+    /// arrival. A script is instead added to the Raft log with an out-of-memory flag, and may fail when it is applied.
     /// </summary>
     private bool MayLackMemory(Command command) =>
         (MayAddData(command) || (command is ScriptCommand && command.MayWrite)

@@ -106,7 +106,8 @@ internal static class AclFile
         words = [.. spaceSeparated.Select(word => ByteText.Encode(word))];
         return !spaceSeparated.Any(word => word[0] is '"' or '\'');
 
-        // A value starts the word, or follows a one-character prefix such as >, or follows one of ~ & | (.
+        // A value can begin at the start of the word, after a one-character prefix such as '>', or after any of the
+        // characters '~', '&', '|' and '('.
         static bool BeginsQuotedValue(string word) => word.AsSpan().IndexOfAny('"', '\'') is >= 0 and int quote
             && (quote <= 1 || word[quote - 1] is '~' or '&' or '|' or '(');
     }

@@ -140,8 +140,8 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     }
 
     /// <summary>
-    /// Runs the program once. <paramref name="communicate"/> exchanges data with it, and calls the action that it is
-    /// given after each transfer, which resets the timeout.
+    /// Runs the program once. <paramref name="communicate"/> exchanges data with the program. After each transfer, it
+    /// calls its action argument to reset the timeout.
     /// </summary>
     private void Run(string verb, string name, Action<Process, Action> communicate)
     {

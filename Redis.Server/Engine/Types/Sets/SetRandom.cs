@@ -142,8 +142,8 @@ internal static class SetRandom
         {
             context.Reply.ArrayHeader((int)Math.Min(-count, int.MaxValue));
 
-            // A negative count allows repeats. Nodes that discard the reply (IsMuted) skip the loop. It therefore draws
-            // from RandomForReply, which keeps the replicated generator in step on all nodes.
+            // A negative count allows repeats. Nodes that discard the reply (IsMuted) skip the loop below. The loop
+            // therefore draws from RandomForReply, so that the replicated generator stays in step on all nodes.
             DeterministicRandom random = context.RandomForReply;
             for (; count < 0 && !context.Reply.IsMuted; count++)
                 context.Reply.BulkString(set[random.Next(set.Count)]);

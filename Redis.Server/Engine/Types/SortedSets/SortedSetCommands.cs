@@ -235,7 +235,8 @@ internal static class SortedSetCommands
 
     private static void ScanTable(CommandContext context, Dict<double> members, ScanOptions options)
     {
-        // The Redis 7.0 format goes with the cursor values of this server's release 0.1.0, which ScanBuckets produces.
+        // A reply in Redis 7.0's format uses the same cursor values as release 0.1.0 of this server. ScanBuckets
+        // produces those values.
         List<int> found = CollectionScan.Collect(
             options, context.Reply.UsesRedis70Format ? members.ScanBuckets : members.Scan, out ulong cursor);
         CollectionScan.ReplyCursor(context, cursor);

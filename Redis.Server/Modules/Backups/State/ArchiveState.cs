@@ -18,7 +18,8 @@ internal sealed record ArchiveCheckpoint(LogPoint Last, long Gaps, long GapFrom,
 
 /// <summary>
 /// Holds the checkpoint of <see cref="LogArchiver"/> as replicated state, so that a new leader continues archiving
-/// where the previous one stopped. Only the thread that applies entries may use it, except for <see cref="Current"/>.
+/// where the previous one stopped. Only the thread that applies entries may use this class, but any thread may read
+/// <see cref="Current"/>.
 /// </summary>
 internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
 {

@@ -14,8 +14,8 @@ internal sealed record SlowCommand(long Time, long Microseconds, string Name, st
 
     /// <summary>
     /// Selects the latest commands of this node's own clients. Replicated writes of other nodes' clients have no
-    /// address, and are skipped because every node would report them. Calls made by scripts and RAFT.* commands are
-    /// skipped too.
+    /// address, and are skipped because every node would report them. RAFT.* commands are skipped too, and so are
+    /// commands that a script has called.
     /// </summary>
     public static IReadOnlyList<SlowCommand> LatestOf(IEnumerable<SlowLogEntry> entries, CommandTable table) =>
     [
