@@ -24,8 +24,8 @@ internal sealed class Admission(RaftState state, LeadershipTransfer transfer)
 
     /// <summary>
     /// Checks only that this server leads and is not transferring leadership. Ordinary proposals start with the same
-    /// checks. A membership change is exempt from the size limits, because it may remove the member that causes the
-    /// backlog.
+    /// checks. A membership change is exempt from the size limits, because the change may remove the very member that
+    /// is causing a backlog of entries.
     /// </summary>
     public ProposeResult CheckMembershipChange()
     {

@@ -16,8 +16,8 @@ internal sealed class FollowerReads(RaftState state)
     /// </summary>
     private long _requestId = state.Random.NextInt64(long.MaxValue / 2);
 
-    // Read ids ascend. These are the highest id that is registered, that a sent request covers, and that has a read
-    // index.
+    // Read ids ascend. The next three fields hold the highest id that was registered, the highest id that a sent
+    // request covers, and the highest id that has a read index.
     private long _lastRegistered;
     private long _lastSent;
     private long _lastConfirmed;
@@ -55,7 +55,8 @@ internal sealed class FollowerReads(RaftState state)
             state.Callbacks.ReadsFailed();
 
         // Confirmed reads have waited an election timeout for their entries. If the leader has found that this server
-        // lost its disk, it sends no more entries. Ask again, because the reply would say so.
+        // lost its disk, it sends no more entries. Ask for a read index again, because the leader's reply would report
+        // the lost disk.
         if (_confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout)
             Send();
 

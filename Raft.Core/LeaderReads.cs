@@ -2,8 +2,8 @@ namespace Raft.Core;
 
 /// <summary>
 /// Linearizable reads without log entries (ReadIndex; thesis, section 6.4). A deposed leader must not serve stale data,
-/// so a read waits for two things: a majority has answered a heartbeat round that began after the read, and the state
-/// machine has been given everything that was committed before it.
+/// so a read waits for two things. First, a majority must answer a heartbeat round that began after the read arrived.
+/// Second, the state machine must be given every entry that was committed before the read arrived.
 /// </summary>
 internal sealed class LeaderReads(RaftState state)
 {
@@ -62,9 +62,9 @@ internal sealed class LeaderReads(RaftState state)
         Batch batch = CreateBatch(from, request.ReadId);
         if (leadership.IsMajorityWith(peer))
         {
-            // The follower sent this request in the current term after its reads arrived, and it forms a majority with
-            // this leader. So no later leader can have committed anything before those reads, and no heartbeat round is
-            // needed.
+            // The follower sent this request in the current term after its reads arrived, and the follower and this
+            // leader together are a majority. So no later leader can have committed anything before those reads, and no
+            // heartbeat round is needed.
             Reply(batch);
         }
         else
@@ -151,8 +151,9 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>
-    /// Whether the lease is valid (thesis, section 6.4.1). Voters that answered a round grant no vote for an election
-    /// timeout after it began, unless this leader has started a leadership transfer.
+    /// Whether the lease is valid (thesis, section 6.4.1). A voter that answered a round grants no vote until an
+    /// election timeout has passed since that round began. This guarantee ends when this leader starts a leadership
+    /// transfer.
     /// </summary>
     private bool HasLease(Leadership leadership) =>
         state.Options.LeaseReads

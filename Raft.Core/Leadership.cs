@@ -30,7 +30,7 @@ internal sealed class Leadership
     /// <summary>The other members.</summary>
     public List<Peer> Peers => _peers;
 
-    /// <summary>Index of the term's no-op entry. The commit index may be stale until it is committed.</summary>
+    /// <summary>Index of the term's no-op entry. The commit index may be stale until that entry is committed.</summary>
     public long FirstIndex { get; set; }
 
     /// <summary>Payload bytes of the entries that have not yet been passed to the state machine.</summary>

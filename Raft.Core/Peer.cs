@@ -19,7 +19,7 @@ public enum PeerState
 /// data directory, and changes when its disk is wiped. A peer is quiescent when it has agreed to the longer heartbeat
 /// interval of an idle cluster.
 /// </remarks>
-/// <param name="member">The member in the  configuration.</param>
+/// <param name="member">The member in the configuration.</param>
 /// <param name="next">The initial next index.</param>
 /// <param name="now">The current monotonic time.</param>
 /// <param name="acknowledged">The last entry that the member acknowledged to this server in an earlier term.</param>
@@ -75,7 +75,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The index of the next entry to send (nextIndex).</summary>
     public long Next { get; private set; } = next;
 
-    /// <summary>For a witness, the last index to send at once. Later entries wait for the next heartbeat.</summary>
+    /// <summary>
+    /// For a witness, the last index to send without delay. Later entries wait for the next heartbeat.
+    /// </summary>
     public long DueThrough { get; set; }
 
     /// <summary>Whether a probe is outstanding. Heartbeats repeat it without entries.</summary>
@@ -88,8 +90,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public TimeSpan LastContact { get; private set; } = now;
 
     /// <summary>
-    /// Whether the peer accepted the idle heartbeat interval and has answered the last heartbeat. Its silence until the
-    /// next one does not count as lost contact.
+    /// Whether the peer accepted the idle heartbeat interval and has answered the last heartbeat. The peer's silence
+    /// until the next heartbeat does not count as lost contact.
     /// </summary>
     public bool IsQuiescent { get; private set; }
 

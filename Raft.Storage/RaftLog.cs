@@ -136,8 +136,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal uint FirstSegmentInUse => _writer.FirstSegmentInUse;
 
     /// <summary>
-    /// The timestamp of the latest snapshot's last entry. Setting it declares that the log's owner repairs damage, so
-    /// that a damaged entry need not be fatal; while it is null, every read of a damaged entry throws.
+    /// The timestamp of the latest snapshot's last entry. While it is null, every read of a damaged entry throws. By
+    /// setting it, the log's owner declares that it repairs damage, so a damaged entry need not be fatal.
     /// <see cref="TimeAt"/> returns this value in place of a damaged entry's timestamp. Compaction asks only for the
     /// snapshot's last entry, so it gets the exact value. Status reports get an approximation.
     /// </summary>
@@ -293,8 +293,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// </summary>
     /// <param name="index">The last entry applied.</param>
     /// <param name="heldByAll">
-    /// The index up to which no member needs entries (<see cref="RaftServer.HeldByAll"/>). Such entries are evicted as
-    /// soon as they are applied, except for the newest 64 KiB.
+    /// No member needs to be sent the entries up to this index (<see cref="RaftServer.HeldByAll"/>). These entries are
+    /// evicted as soon as they are applied, except for the newest 64 KiB.
     /// </param>
     public void ReleaseApplied(long index, long heldByAll = 0)
     {

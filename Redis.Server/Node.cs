@@ -135,8 +135,9 @@ internal sealed class Node : INode
 
     /// <summary>
     /// Called when an ACL user has changed. Disconnects the user's subscribers whose channels are no longer permitted,
-    /// because messages are not checked individually. It also covers a race: a password is set, and this node admits a
-    /// subscriber or monitor without a password before it has applied that change. Such a client is disconnected too.
+    /// because messages are not checked individually. This method also covers a race. After a password is set, this
+    /// node may admit a subscriber or monitor without a password, because the node has not applied that change yet.
+    /// Such a client is disconnected too.
     /// </summary>
     private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {

@@ -14,8 +14,9 @@ namespace Raft.Storage.LowLevel;
 /// (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause, and each proposal is applied at most
 /// once and in order.
 /// <para>
-/// A deposed leader resolves the entries that it had appended in the same way. A leader also queues new proposals here
-/// if it cannot append them at once, or if proposals that it forwarded as a follower are still unresolved.
+/// A deposed leader uses the same mechanism to resolve the entries that it had appended. A leader also queues new
+/// proposals here if it cannot append them at once, or if proposals that it forwarded as a follower are still
+/// unresolved.
 /// </para>
 /// </remarks>
 internal sealed class ProposalForwarder<TWaiter>(
@@ -102,7 +103,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
 
         _isDelayed |= _proposals.AnySentBefore(server.Term);
-        ReportRefusals(0); // a refusal may have arrived, or become the oldest proposal
+        ReportRefusals(0); // a refusal may have arrived, or a refused proposal may now be the oldest
         if (server.Role == RaftRole.Leader)
             Append(server, log, pending);
         else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)

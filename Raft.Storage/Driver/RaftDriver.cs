@@ -382,7 +382,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (server.Role == RaftRole.Leader && kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
             && PeerCodec.Open(frame).Long() > server.Term)
         {
-            EndTerm(); // before the new leader's entries overwrite this one's
+            EndTerm(); // before the new leader's entries overwrite this member's entries
         }
 
         switch (kind)
@@ -406,7 +406,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             case PeerFrame.VoteReply:
                 VoteReply vote = PeerCodec.ReadVoteReply(ref reader);
                 _status.Record(from, reader.OptionalLong(), server.Configuration);
-                server.Time = _host.EntryTime; // it may win the election, and stamps its first entry then
+                server.Time = _host.EntryTime; // if this vote wins the election, the first entry gets this time
                 server.Receive(from, vote);
                 break;
             case PeerFrame.ReadIndexReply:

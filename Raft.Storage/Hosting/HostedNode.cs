@@ -6,8 +6,8 @@ namespace Raft.Storage;
 /// <remarks>
 /// Hosted services start in the order of registration and stop in reverse, and any of them may use the node. The node
 /// therefore opens on demand: when another service first calls it, or at the latest in this service's StartAsync. It
-/// stops only after all services have stopped. It does not open before all services, because an earlier service may
-/// prepare the data directory, for example from a backup.
+/// stops only after all services have stopped. The node is not simply opened first, because a service that was
+/// registered earlier may prepare the data directory, for example from a backup.
 /// </remarks>
 /// <param name="host">Used to stop the host.</param>
 internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHostedLifecycleService, IAsyncDisposable

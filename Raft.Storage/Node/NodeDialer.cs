@@ -48,7 +48,8 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
             if (lane == PeerLane.Long)
                 return new PeerConnection(connection.Transport, answer.Number);
 
-            // Send this node's protocol version and address, each only if both sides know that frame.
+            // Send this node's protocol version and its address. Each has its own frame, which is sent only if both
+            // sides support that kind of frame.
             int negotiated = Math.Min(protocol.Announced, answer.Number);
             if (negotiated >= NodeCodec.EscapesVersion)
                 NodeCodec.WriteProtocol(connection.Queue, PeerFrame.ProtocolSpoken, protocol.Announced);

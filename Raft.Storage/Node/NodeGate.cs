@@ -13,7 +13,8 @@ internal static class NodeGate
 
     /// <summary>
     /// Decides whether a peer may keep its connection, given its first message. <paramref name="member"/> is this node.
-    /// The peer reports the refusal texts, so "it" in them means this node.
+    /// The refusal texts are worded from the peer's point of view, because the peer reports them. The word "it" in
+    /// those texts means this node.
     /// </summary>
     public static NodeAnswer Admit(in Greeting greeting, NodeMember member)
     {

@@ -45,7 +45,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         MembershipStatus.Done,
         (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
 
-    /// <summary>Whether the node is a leader that is ready to serve. Its state reply then has the number 1.</summary>
+    /// <summary>
+    /// Whether the node is a leader that is ready to serve. Such a node sets Number to 1 when it replies to a request
+    /// for its state.
+    /// </summary>
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
         await AskAsync(address, StateRequest, static () => { }, cancellationToken).ConfigureAwait(false)
             is { Reply: NodeReply.State, Number: 1 };
@@ -80,8 +83,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     public async Task<MembershipReply> SendAsync(
         string address, MembershipRequest request, CancellationToken cancellationToken)
     {
-        // A frame's Text and Number are the joining node's address and protocol version for a join. For any other
-        // change they are the cluster id and the member's id.
+        // For a join, the frame's Text and Number are the joining node's address and protocol version. For any other
+        // change, they are the cluster id and the member's id.
         MembershipFrame question = request.Change == MembershipChange.Join
             ? new(request.Change, request.Address, member.Protocol.Announced, request.ClusterName, request.Role)
             : new(request.Change, member.Identity.ClusterId, request.NodeId, Role: request.Role);
@@ -175,9 +178,9 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         }
         else if (question.Text.Length > 0 ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion)
         {
-            // The cluster id (Text) differs, or is missing although all members are new enough to send it. This
-            // happens if this node has the address of a former member of another cluster. Node ids repeat between
-            // clusters, so the request would affect the wrong node.
+            // The cluster id (Text) differs, or is missing although all members are new enough to send it. This happens
+            // when the sender belongs to another cluster, and this node now has the address of one of that cluster's
+            // former members. Node ids repeat between clusters, so the request would affect the wrong node.
             return new(NodeReply.Retry, "it belongs to another cluster");
         }
 

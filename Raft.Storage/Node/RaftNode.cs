@@ -183,8 +183,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         ProposeEntryAsync(payload, token: null, cancellationToken);
 
     /// <summary>
-    /// Proposes an entry idempotently: it is applied once, however often and on whichever node it is proposed with the
-    /// same token within ten minutes. Later attempts get the result of the first, unless the state machine refused it.
+    /// Proposes an entry idempotently. Within ten minutes, all attempts with the same token, on any node, apply the
+    /// entry only once. Later attempts get the result of the first attempt, unless the state machine refused the entry.
     /// </summary>
     /// <param name="payload">The entry: any bytes. They are copied.</param>
     /// <param name="token">Identifies this entry, such as a <see cref="Guid.NewGuid"/>.</param>
@@ -596,7 +596,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 $"For entries with a token, the state machine must implement IResultFormat<{typeof(TResult).Name}>.");
         }
 
-        // Unrelated entries whose token was left unset would be treated as retries of the first.
+        // Reject an empty token. Otherwise unrelated entries whose token was left unset would be treated as retries of
+        // one another.
         return given == Guid.Empty || given == TokenEntry.NoToken
             ? throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token))
             : TokenEntry.Wrap(given, payload);

@@ -97,8 +97,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     /// <summary>
     /// Streams the changes of all keys with a prefix, in the order of their versions and without gaps. To resume, on
-    /// any node, pass the last version received. For resuming, the dictionary keeps its latest 100,000 changes, up to
-    /// 32 MiB.
+    /// any node, pass the last version received. To make resuming possible, the dictionary keeps its latest 100,000
+    /// changes, up to 32 MiB.
     /// </summary>
     /// <param name="prefix">Empty for all keys.</param>
     /// <param name="afterVersion">The stream begins after this version. Null: it begins with the existing

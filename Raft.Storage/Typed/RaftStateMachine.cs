@@ -32,8 +32,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private LogEntry? _entry;
 
     // A refusal is an exception from Apply that fails only the current proposal, instead of stopping the node. This
-    // field holds the latest refusal thrown by this base class, which counts even if an override of IsRefusal returns
-    // false for it.
+    // field holds the latest refusal that this base class itself has thrown. That exception is treated as a refusal
+    // even if an override of IsRefusal returns false for it.
     private Exception? _ownRefusal;
 
     /// <summary>Creates a state machine that is serialized by System.Text.Json.</summary>

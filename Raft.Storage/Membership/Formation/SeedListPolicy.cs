@@ -5,9 +5,10 @@ namespace Raft.Storage.LowLevel;
 /// and only after every seed, including itself, has replied that it has no cluster and is waiting.
 /// </summary>
 /// <remarks>
-/// A majority of replies would not be enough. Suppose the cluster consists of the first node and one other so far, and
-/// the first loses its disk while the other is unreachable: the remaining seeds know of no cluster, so a second cluster
-/// would form. A waiting node can join only through an existing member, so if all seeds are waiting, no cluster exists.
+/// A majority of replies would not be enough. Suppose that only the first seed and one other node are members so far.
+/// The first seed then loses its disk while the other member is unreachable. The remaining seeds know of no cluster, so
+/// a second cluster would form. A waiting node can join only through an existing member, so if all seeds are waiting,
+/// no cluster exists.
 /// </remarks>
 internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPolicy
 {

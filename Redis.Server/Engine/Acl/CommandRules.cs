@@ -17,8 +17,8 @@ internal static class CommandRules
         if (!adds)
             described.AllowAll();
 
-        // The target set, in which the commands of each chosen category are then flipped, so that they no longer count
-        // as wanted.
+        // Starts as a copy of the target set. Once a category is chosen, its commands are marked here as needing no
+        // further category rule.
         CommandSet remaining = commands.Copy();
         HashSet<AclCategories> used = [];
         while (BestCategory(remaining, table, adds, used) is { } best)
@@ -39,7 +39,7 @@ internal static class CommandRules
     /// <summary>
     /// Picks the next category to add or subtract, or null if none helps. A command is "wanted" if the rule would give
     /// it the right permission, and "unwanted" otherwise. A category must have more wanted than unwanted commands. The
-    /// fewest unwanted commands win, and then the most wanted ones.
+    /// category with the fewest unwanted commands wins. In a tie, the category with more wanted commands wins.
     /// </summary>
     private static AclCategories? BestCategory(CommandSet remaining, CommandTable table, bool adds,
         HashSet<AclCategories> used)

@@ -55,8 +55,9 @@ internal static class KeyFinder
         long last;
         if (spec.Find == FindKeys.Range)
         {
-            // A negative LastKey counts back from the end of the arguments or, with a Limit, from the end of the first
-            // 1/Limit of the remaining arguments.
+            // A negative LastKey counts back from the end of the arguments. With a Limit, only the first part of the
+            // remaining arguments is considered (half of them for a Limit of 2), and LastKey counts back from the end
+            // of that part.
             last = spec.LastKey >= 0 ? first + spec.LastKey
                 : spec.Limit == 0 ? args.Count + spec.LastKey
                 : first + (args.Count - first) / spec.Limit + spec.LastKey;

@@ -72,8 +72,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         command.Handler!(_context, args);
         _isRunning = false;
 
-        // A failed command has changed nothing. A script, or an internal command that stands for a client's command
-        // (Form is set), makes nested calls, which have been recorded already.
+        // There is nothing to record for a failed command, because it has changed nothing. A script works through
+        // nested calls, which have been recorded already. The same is true of an internal command that stands for a
+        // client's command (Form is set).
         if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
             return;
 
@@ -344,7 +345,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     /// <summary>
     /// Records the fields of a FIELDS block. Before <see cref="GroupVersion.ReplicatedFieldExpiries"/>, expiry times
-    /// are not replicated; only an expiry in the past is, as HDEL.
+    /// are not replicated. But a field whose expiry is already in the past is recorded as deleted (HDEL).
     /// </summary>
     private void RecordFields(CommandArgs args, bool hasValues)
     {

@@ -48,8 +48,9 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _usePortable;
     private readonly int _useRedis88Details;
 
-    // Each array has one table for each of: loading a library, running a function, and running a script. They are the
-    // tables that hold REDIS_VERSION, the globals, and the "redis" tables that the global "server" refers to.
+    // Each of these arrays refers to three Lua tables: one for loading a library, one for running a function, and one
+    // for running a script. _versionTables has the tables that hold REDIS_VERSION, and _globals has the tables of
+    // globals. _serverAliases has the "redis" tables that the global "server" refers to.
     private readonly int[] _versionTables;
     private readonly int[] _globals;
     private readonly int[] _serverAliases;
@@ -256,8 +257,8 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>
-    /// Sets the Redis version that scripts and libraries see: REDIS_VERSION, and the globals that Redis 7.0 lacks
-    /// ("os", and "server", Valkey's alias for "redis").
+    /// Sets the Redis version that scripts and libraries see in REDIS_VERSION. The version also decides whether they
+    /// see two globals that Redis 7.0 lacks: "os" and "server". The latter is Valkey's alias for "redis".
     /// </summary>
     private void SetRedisVersion(string version)
     {

@@ -51,7 +51,7 @@ internal static class MemoryCommands
 
     private static void Purge(ClientServices services, CommandArgs args, RespWriter reply)
     {
-        // Collect on a pool thread, so that the reply does not wait for it.
+        // Collect garbage on a pool thread, so that the reply does not wait for the collection.
         _ = Task.Run(() => GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true));
         reply.Ok();
     }

@@ -16,7 +16,7 @@ internal sealed class WordsOption(
     : Option<IReadOnlyList<string>>(name, initial, separator == ' ' ? flags | OptionFlags.MultiWord : flags, summary)
 {
     /// <summary>
-    /// Normalizes the list as Redis does, such as "no one" to an empty list. Null if there is no adjustment.
+    /// An optional function that normalizes the list as Redis does. For example, "no one" becomes an empty list.
     /// </summary>
     public Func<IReadOnlyList<string>, IReadOnlyList<string>>? Adjust { get; init; }
 

@@ -7,10 +7,10 @@ namespace Redis.Server.Frontend;
 /// <summary>INFO replication and ROLE, which describe the Raft group in Redis's terms. Apply thread only.</summary>
 /// <remarks>
 /// The leader reports itself as a master. A follower reports itself as the leader's replica if <c>asFollower</c> is
-/// true, and otherwise as a master, so that client libraries send it writes (<see cref="ReportedRole"/> decides).
-/// Offsets are normally log indexes. While this node feeds external Redis replicas, all offsets are byte positions in
-/// their replication stream instead, so that members and external replicas can be compared. "Upstream" is an external
-/// Redis that this cluster replicates from.
+/// true (<see cref="ReportedRole"/> decides this). Otherwise the follower reports itself as a master, so that client
+/// libraries send it writes. Offsets are normally log indexes. While this node feeds external Redis replicas, all
+/// offsets are byte positions in their replication stream instead, so that members and external replicas can be
+/// compared. "Upstream" is an external Redis that this cluster replicates from.
 /// </remarks>
 internal static class ReplicationInfo
 {

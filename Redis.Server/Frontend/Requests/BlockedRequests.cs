@@ -92,8 +92,8 @@ internal sealed class BlockedRequests : IWaiterReplies
 
     /// <summary>
     /// Ends a client's blocking command, because of CLIENT UNBLOCK or a disconnect. Returns false if there is no
-    /// command to end. The two differ if the command's entry is not applied yet: CLIENT UNBLOCK ends that command too,
-    /// but after a disconnect it still runs, and its waiter is removed if it blocks.
+    /// command to end. CLIENT UNBLOCK also ends a command whose entry is not applied yet. After a disconnect, such a
+    /// command still runs, and its waiter is removed if the command blocks.
     /// </summary>
     public bool Unblock(RequestStream stream, UnblockReason reason)
     {

@@ -4,7 +4,7 @@ namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
 /// Moves Sentinel clients to a new leader. Such clients do not follow MOVED. They ask the Sentinel for the master again
-/// only after a disconnect. So a node that can no longer serve them closes their connections.
+/// only after a disconnect. So when a node can no longer serve these clients, it closes their connections.
 /// </summary>
 internal sealed class SentinelService : IModuleService
 {

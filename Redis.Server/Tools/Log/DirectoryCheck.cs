@@ -32,9 +32,9 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         new DirectoryCheck(directory, output).Run(snapshotName);
 
     /// <summary>
-    /// Guesses dbfilename, which the directory does not record. Unless a file has a default name, the snapshot is the
-    /// only file that ends in ".rdb" or has an RDB header. Temporary files are ignored, and so are files with a suffix
-    /// after ".rdb", which are copies of a snapshot.
+    /// Guesses dbfilename, which the directory does not record. A file with a default snapshot name is preferred.
+    /// Otherwise the snapshot must be the only file that ends in ".rdb" or has an RDB header. Temporary files are
+    /// ignored, and so are files with a suffix after ".rdb", which are copies of a snapshot.
     /// </summary>
     public static string FindSnapshot(string directory)
     {

@@ -28,8 +28,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     private const nuint MaxShortStringSize = 65;
 
     /// <summary>
-    /// A script that is due to pause normally does so at Lua's next instruction-count hook. For a string of this size
-    /// or more, it pauses before the allocation.
+    /// A script that is due to pause normally does so at Lua's next instruction-count hook. But if the script is about
+    /// to allocate a string of at least this size, it pauses before that allocation.
     /// </summary>
     private const nuint LargeString = 1 << 20;
 

@@ -173,8 +173,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public void CompleteSetup()
     {
-        // Generational mode frees objects promptly, which ObjectSpace (the allocator that gives objects the same
-        // addresses on every replica) depends on. Only Linux has that allocator. Also, this way of calling the
+        // ObjectSpace, the allocator that gives objects the same addresses on every replica, needs generational mode
+        // because that mode frees objects promptly. ObjectSpace exists only on Linux. Also, this way of calling the
         // variadic lua_gc does not work on every platform.
         if (!OperatingSystem.IsLinux())
         {

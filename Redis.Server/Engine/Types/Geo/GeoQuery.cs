@@ -40,7 +40,7 @@ internal ref struct GeoQuery
     /// <summary>The index of the destination key among the arguments; 0 if the results are not stored.</summary>
     public int StoreKeyIndex { get; private set; }
 
-    /// <summary>Whether distances are stored, not positions.</summary>
+    /// <summary>Whether the results are stored with their distances instead of their positions.</summary>
     public bool StoresDistance { get; private set; }
 
     public bool WithDistance { get; private set; }

@@ -154,8 +154,9 @@ internal static class ListCommands
     {
         if (!context.TryInteger(args[2], out long maxCount))
             return;
-        // long.MinValue cannot be negated, so it is rejected, with two exceptions: the command was replicated from an
-        // upstream Redis, or the Raft group still has members of an older release, which accept this count.
+        // long.MinValue cannot be negated, so it is rejected. It is still accepted if the command was replicated from
+        // an upstream Redis. It is also accepted while the Raft group has members of an older release, because those
+        // members accept this count.
         if (maxCount == long.MinValue && context.Version >= GroupVersion.LremMinCount && !context.IsFromSource)
         {
             context.Reply.Error(Errors.NotNegatable);

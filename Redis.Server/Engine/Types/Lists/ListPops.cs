@@ -52,8 +52,8 @@ internal static class ListPops
     }
 
     /// <summary>
-    /// LMPOP: pops from the first existing list and replies with its key and the elements. Returns whether it has
-    /// replied: false if no list exists, and true even after a WRONGTYPE error.
+    /// LMPOP: pops from the first existing list and replies with its key and the elements. Returns false without
+    /// replying if none of the lists exists. Returns true after any reply, including a WRONGTYPE error.
     /// </summary>
     public static bool TryPopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
     {

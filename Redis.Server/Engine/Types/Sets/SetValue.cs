@@ -3,8 +3,9 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A set: an intset while it is small and holds only integers, a listpack while it is small, and permanently a hash
-/// table after that. Members have a deterministic index order, which is the same for a listpack and a table.
+/// A Redis set. A small set is stored as an intset if it holds only integers, and otherwise as a listpack. A set that
+/// grows large becomes a hash table permanently. Members have a deterministic index order, which is the same for a
+/// listpack and a table.
 /// </summary>
 internal sealed class SetValue : RedisObject
 {

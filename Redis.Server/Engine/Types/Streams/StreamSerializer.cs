@@ -17,8 +17,8 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     public override ReadOnlySpan<byte> Name => "stream"u8;
 
     /// <summary>
-    /// Selects Redis 7.0's format (StreamListPacks2). Only a DUMP payload may need a newer format: 4 for the state of
-    /// idempotent producers, and 5 for pending entries that were released with XNACK.
+    /// Selects Redis 7.0's format (StreamListPacks2). Only a DUMP payload may need a newer format: StreamListPacks4 for
+    /// the state of idempotent producers, and StreamListPacks5 for pending entries that were released with XNACK.
     /// </summary>
     protected override RdbType TypeOf(StreamValue value, RdbDialect dialect) =>
         !dialect.IsDump ? RdbType.StreamListPacks2

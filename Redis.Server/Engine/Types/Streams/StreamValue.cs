@@ -155,8 +155,8 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>
-    /// Trims the oldest entries, adds their ids to <paramref name="removed"/>, and returns their number. The list is
-    /// optional, except with ACKED.
+    /// Trims the oldest entries, adds their ids to <paramref name="removed"/>, and returns how many were trimmed. The
+    /// list is required with ACKED, and optional otherwise.
     /// </summary>
     public long Trim(in StreamTrim rule, List<StreamId>? removed = null)
     {
@@ -433,7 +433,8 @@ internal sealed class StreamValue : RedisObject
                 continue;
             }
 
-            // Approximate trimming (~) removes only whole nodes. As in Redis, that holds only with KEEPREF.
+            // Approximate trimming (~) with KEEPREF removes only whole nodes, as in Redis. Any other trimming also
+            // removes single entries.
             if (!rule.IsApproximate || rule.References != StreamReferences.Keep)
                 TrimWithin(rule, removed);
             break;

@@ -8,8 +8,8 @@ namespace Redis.Server.Engine;
 internal sealed class FrozenString(byte[] bytes, int length)
 {
     /// <summary>
-    /// Only strings longer than this get such a view. SET never reuses their buffer for another value, because a view
-    /// may share it.
+    /// Only strings longer than this get a copy-on-write view. SET never reuses the buffer of such a string for another
+    /// value, because a view may share that buffer.
     /// </summary>
     public const int MinLength = 256 * 1024;
 

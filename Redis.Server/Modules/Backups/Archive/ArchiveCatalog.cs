@@ -62,7 +62,7 @@ internal static class ArchiveCatalog
             foreach (ArchiveName file in group)
             {
                 // A group in the oldest backup no longer needs the files that this backup covers. The files of a
-                // removed group are obsolete together, once all of them are older than the backup.
+                // removed group become obsolete only when all of them are older than the backup.
                 if (isInBackup ? file.Last <= point.Index && file.To <= point.Time && file.Last < newest
                     : removed.Contains(group.Key) && group.All(other => other.To < backupTime))
                 {

@@ -14,9 +14,9 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     // The holder renews the lease every few seconds.
     private const long LeaseMilliseconds = 15_000;
 
-    // The node that took the last backup gets a head start: other nodes wait longer, by the backup interval divided by
-    // this number. So the same node normally takes all backups, and they end up in one directory even if the nodes do
-    // not share it.
+    // The node that took the last backup gets a head start: other nodes wait an extra (backup interval / this number).
+    // So the same node normally takes all backups. The backups then end up in one place, even if each node has its own
+    // backup directory.
     private const int TakeoverDivisor = 10;
 
     // The node that holds the lease, or held it last.

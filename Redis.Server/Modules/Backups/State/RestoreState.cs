@@ -25,8 +25,8 @@ internal sealed class RestoreState(CommandContext context)
 {
     private const string NotInProgress = "ERR this restore is not under way: it was given up, or another one has begun";
 
-    // The RDB file that is being received. The restore is in progress only while this is also the file that
-    // context.Replacement, which swaps in a new dataset, is loading.
+    // The RDB file that is being received. context.Replacement loads a file and swaps it in as the new dataset. The
+    // restore is in progress only while context.Replacement is loading this same file.
     private IncomingCopy? _copy;
     private long _id;
     private volatile RestoreProgress _progress = new(0, 0);
