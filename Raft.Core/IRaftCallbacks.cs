@@ -75,8 +75,8 @@ public interface IRaftCallbacks
 
     /// <summary>Reads a chunk of the latest durable snapshot, to send it to a follower.</summary>
     /// <returns>
-    /// At most <paramref name="maxBytes"/> bytes from <paramref name="offset"/>, which must stay valid through the send
-    /// that follows. Empty if the snapshot is no longer the latest.
+    /// At most <paramref name="maxBytes"/> bytes from <paramref name="offset"/>. The memory must stay valid through the
+    /// send that follows. Empty if the snapshot is no longer the latest.
     /// </returns>
     ReadOnlyMemory<byte> ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes);
 

@@ -132,7 +132,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Sends entries to the witnesses if those entries cannot commit without them. Other entries wait for a heartbeat.
+    /// Sends the witnesses the entries that need a witness's acknowledgement to commit. Other entries wait for a
+    /// heartbeat.
     /// </summary>
     public void SendToWitnesses()
     {

@@ -59,7 +59,7 @@ public sealed class AppliedProposals
 
     /// <summary>
     /// Encodes the table: each session and its sequence number, 8 bytes each, little-endian. A node's most recently
-    /// applied session comes last. That keeps release 0.2.0 working, which retains only each node's last record.
+    /// applied session comes last. Release 0.2.0 needs that order, because it retains only each node's last record.
     /// </summary>
     public byte[] Encode()
     {

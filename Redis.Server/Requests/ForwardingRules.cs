@@ -7,7 +7,8 @@ namespace Redis.Server;
 /// Checks a write just before the leader appends it, if a follower forwarded the write or it waited in the leader's
 /// queue. Such a write gets the same checks as any other: disk space and memory (<see cref="WriteAdmission"/>), and
 /// WATCH. Normally a transaction's log entry includes its watched keys. While the group has members of an old release,
-/// it does not ("uncarried watches"), and the leader checks those keys instead (<see cref="LegacyWatchCheck"/>).
+/// the entry omits these keys ("uncarried watches"), and the leader checks them instead
+/// (<see cref="LegacyWatchCheck"/>).
 /// </summary>
 internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmission writeAdmission)
     : IProposalAdmission<Proposer>

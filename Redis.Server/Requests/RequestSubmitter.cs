@@ -135,7 +135,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
             return new Plan(stream.LoginRefusal, stream.LoginRefusal, forwards);
 
         // The writes are refused. The reads are refused likewise, unless the client has sent READONLY and this follower
-        // is up. Such reads still need a leader, except where stale reads are allowed.
+        // is up. Even a READONLY client's reads need a leader, unless stale reads are allowed.
         byte[]? readRefusal = !stream.AllowsFollowerReads || admission.State != NodeState.Up || server is null ? refusal
             : server.Leader == 0 && !MayReadStale(stream, server) ? Admission.NoLeader
             : stream.LoginRefusal;
@@ -152,8 +152,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
     }
 
     /// <summary>
-    /// Whether the only obstacle is that this node is still catching up after its start. Otherwise it would forward the
-    /// requests, or let them wait for a leader.
+    /// Whether the requests are held up only because this node is still catching up after its start. If it had caught
+    /// up, it would forward them or let them wait for a leader.
     /// </summary>
     private bool IsCatchingUp(RequestStream stream, RaftServer? server) => pause.IsCatchingUp
         && (pause.IsActive || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(stream))));

@@ -63,9 +63,9 @@ internal sealed class RdbSnapshots(
     public void OnLoaded(RaftSnapshot snapshot) => applyLoop.OnSnapshotInstalled(snapshot);
 
     /// <summary>
-    /// Called when the leader's snapshot has arrived. A running script may have called a command whose result depends
-    /// on the node, and be waiting for the log entry that supplies the result. The snapshot may cover that entry, which
-    /// would then never arrive, so the wait is abandoned.
+    /// Called when the leader's snapshot has arrived. A running script may be waiting for the log entry that supplies
+    /// the result of a node-dependent command. If the snapshot covers that entry, the entry will never arrive. The wait
+    /// is therefore abandoned.
     /// </summary>
     public void OnReceived() => applyLoop.ScriptAnswers.Abandon();
 

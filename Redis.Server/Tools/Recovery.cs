@@ -170,7 +170,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     }
 
     /// <summary>
-    /// Moves the old files to a subdirectory, whose path it returns, and the new files into their place.
+    /// Moves the old files to a subdirectory, and puts the new files in their place. Returns the subdirectory's path.
     /// </summary>
     private string Replace(string oldClusterId)
     {

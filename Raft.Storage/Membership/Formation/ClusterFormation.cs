@@ -10,8 +10,8 @@ namespace Raft.Storage.LowLevel;
 /// other nodes join it in a later round.
 /// </summary>
 /// <remarks>
-/// The failure to prevent is a second cluster: a node that has lost its disk looks like a new one, and must rejoin
-/// rather than bootstrap. It gets a new id, because it has forgotten its votes, and then removes its former id.
+/// A second cluster must never form. A node that has lost its disk looks like a new node, but it must rejoin rather
+/// than bootstrap. It rejoins under a new id, because it has forgotten its votes. Then it removes its former id.
 /// </remarks>
 internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner joiner, ForeignClusters foreignClusters)
 {
@@ -273,8 +273,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>
-    /// Returns IsDone if there is nothing to remove. Otherwise Former is the id to remove and Leader the leader's
-    /// address. A null Leader, as in the default value, means that the caller must check again later.
+    /// In the result, IsDone is true if there is nothing to remove. Otherwise Former is the id to remove, and Leader is
+    /// the leader's address. A null Leader, as in the default value, means that the caller must check again later.
     /// </summary>
     private (bool IsDone, int Former, string? Leader) FindFormerId(RaftServer server)
     {

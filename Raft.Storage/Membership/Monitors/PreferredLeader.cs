@@ -84,7 +84,8 @@ internal sealed class PreferredLeader(MembershipContext context)
             preferred.Id, preferred.Address);
         context.Step(server => server.TransferLeadership(preferred.Id));
 
-        // Assume success. If the next check finds another leader, the attempt counts as a lost leadership.
+        // Assume that the transfer succeeds. If the next check finds another leader, the preferred node is treated as
+        // having lost its leadership.
         (_healthySince, _leadingSince) = (null, now);
     }
 }

@@ -28,7 +28,8 @@ internal sealed class ReadinessMonitor
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IntervalWhenReady = TimeSpan.FromSeconds(1);
 
-    // A slower catch-up does not make the node ready, because many more entries may have been committed meanwhile.
+    // A catch-up that takes longer than this does not make the node ready, because many more entries may have been
+    // committed meanwhile.
     private static readonly TimeSpan MaxCatchUpTime = TimeSpan.FromSeconds(1);
 
     private readonly MembershipContext _context;
@@ -73,8 +74,9 @@ internal sealed class ReadinessMonitor
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
             MembershipPhase.Joining => "joining",
 
-            // Health probes tolerate a long "loading" only at startup; later, Docker Swarm would kill the task. So a
-            // later snapshot load is reported as "behind", once the node no longer counts as recently ready.
+            // Health probes tolerate a long "loading" state only at startup. After startup, Docker Swarm would kill a
+            // task that stays in that state. So a node that loads a snapshot after startup reports "behind" once it no
+            // longer counts as recently ready.
             MembershipPhase.Loading => _hasLoaded && !WasRecentlyReady ? "behind" : "loading",
             _ when state.Leader == 0 => "electing",
             _ when !_formation.IsComplete => "joining",

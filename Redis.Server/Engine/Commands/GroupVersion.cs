@@ -7,8 +7,8 @@ namespace Redis.Server.Engine;
 /// </summary>
 /// <remarks>
 /// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
-/// disabled until every member has reported support for it (<see cref="Command.Since"/>). A log entry raises the
-/// version, and it never decreases. Each constant is the first version that has the feature.
+/// disabled until every member has reported support for it (<see cref="Command.Since"/>). The version is raised by a
+/// log entry, and never decreases. Each constant is the first version that has the feature.
 /// </remarks>
 internal static class GroupVersion
 {

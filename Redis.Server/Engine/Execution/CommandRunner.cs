@@ -73,8 +73,8 @@ internal sealed class CommandRunner(
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            // Unhandled, the exception would stop every node, and stop it again at each restart. Reply with an error
-            // instead, and replace the payload with a tick, an entry that only advances time.
+            // If it were not caught, the exception would stop every node, now and after each restart. Reply with an
+            // error instead, and replace the payload with a tick, an entry that only advances time.
             ReplyInternalError(exception, replyAt);
             return Decode(EntryPayload.TickBytes, null, default);
         }
@@ -211,9 +211,9 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Runs the prepared payload as a read. Returns false if the reply must be discarded and the read repeated. There
-    /// are three causes. The read found a key that has expired by the leader's clock but not yet by cluster time. Or
-    /// the read has a result that a log entry must store. Or its reply is too long to build on this thread.
+    /// Runs the prepared payload as a read. Returns false if the reply must be discarded and the read repeated. That
+    /// happens in three cases: (1) the read found a key that has expired by the leader's clock but not yet by cluster
+    /// time; (2) a log entry must store the read's result; (3) the reply is too long to build on this thread.
     /// </summary>
     /// <param name="at">The last applied entry.</param>
     /// <param name="clusterTime">That entry's time.</param>
@@ -579,7 +579,7 @@ internal sealed class CommandRunner(
             }
             catch (Exception exception) when (exception is not OutOfMemoryException)
             {
-                // Other nodes run the rest of the transaction, so this one does too.
+                // The other nodes run the rest of the transaction, so this node must continue too.
                 ReplyInternalError(exception, replyAt);
             }
 

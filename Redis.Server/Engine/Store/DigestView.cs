@@ -212,8 +212,8 @@ internal sealed class DigestView
 /// <remarks>
 /// One bit per table index records whether the key that was at that index when the digest began has been hashed.
 /// Removing a key moves the table's last key into the gap. Both keys are hashed before that move, so the bits of both
-/// indexes are set. A key that is added later thus gets either such an index or one of at least <see cref="Count"/>,
-/// and is skipped in both cases.
+/// indexes are set. A key that is added later is therefore always skipped: either the bit of its index is already set,
+/// or its index is at least <see cref="Count"/>.
 /// </remarks>
 internal sealed class DigestSection(DigestView view, int database, KeyTable keys, ExpiryHeap expiries)
 {

@@ -82,8 +82,8 @@ internal sealed class SlotIndex(KeyTable keys)
 
     /// <summary>
     /// Enumerates the last <paramref name="count"/> keys of a slot's list, which are its oldest. A scan resumes by
-    /// passing the number of keys that it has left. New keys are inserted at the head, so the scan misses no key even
-    /// if keys were added or removed meanwhile.
+    /// passing the number of keys that it has yet to visit. New keys are inserted at the head, so the scan misses no
+    /// key even if keys were added or removed meanwhile.
     /// </summary>
     public IEnumerable<int> EnumerateOldest(int slot, int count)
     {

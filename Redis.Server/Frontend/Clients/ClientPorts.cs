@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend;
 /// <summary>
 /// Chooses the port of another node to which a client is redirected. A node may have both a plain (unencrypted) port
 /// and a TLS port, but its peers know only the one that they connect to. If a client needs the other port, this node
-/// assumes that the peer's two ports differ by the same number as its own two.
+/// assumes that the difference between the two port numbers is the same on the peer as on this node.
 /// </summary>
 internal static class ClientPorts
 {

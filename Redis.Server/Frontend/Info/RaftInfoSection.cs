@@ -107,7 +107,8 @@ internal sealed class RaftInfoSection(IServerHost host, ServerOptions options, I
         Field(text, "fsync_count", log.Statistics.FsyncCount);
         Field(text, "fsync_max_microseconds", log.Statistics.FsyncMaxMicroseconds);
         Field(text, "fsync_avg_microseconds", log.Statistics.FsyncAverageMicroseconds);
-        // An entry that this node acknowledged and then lost by being restored from an old copy; normally 0.
+        // The index of an entry that this node acknowledged, but lost when its data was restored from an old copy.
+        // Normally 0.
         Field(text, "forgotten_index", server.Status().Forgotten.Index);
         WriteSnapshot(text);
         return true;

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend;
 /// <param name="Address">The address at which peers reach this node.</param>
 /// <param name="Login">The credentials for AUTH, or null if there are none.</param>
 /// <param name="Timeout">
-/// How long the handshake may take. Afterwards, how long sent data may stay unacknowledged.
+/// How long the handshake may take. After the handshake, it limits how long sent data may stay unacknowledged.
 /// </param>
 /// <param name="GroupVersion">
 /// The feature level at which the Raft group runs. A peer must support at least this version.

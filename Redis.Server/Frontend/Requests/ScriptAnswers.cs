@@ -77,7 +77,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost ho
                 }
 
                 proposedAt = now;
-                // This fails on a follower. It is repeated in case this node becomes the leader.
+                // The proposal fails on a follower, but is repeated in case this node becomes the leader.
                 host.Consensus.ProposeAsLeader(
                     ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
                 continue;

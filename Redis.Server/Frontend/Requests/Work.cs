@@ -24,8 +24,8 @@ internal readonly record struct Proposer(
     public ClientRequest? Request => Stream?[Number];
 
     /// <summary>
-    /// For an EXEC whose log entry does not include the client's WATCH keys: those keys, which the leader has to check
-    /// instead. Otherwise null.
+    /// The client's WATCH keys, if the request is an EXEC whose log entry does not include them. The leader then has to
+    /// check the keys. Null for any other request.
     /// </summary>
     public WatchSet? UncarriedWatches => Request is { CarriesWatches: false } request ? request.Watches : null;
 }

@@ -18,7 +18,7 @@ internal sealed class HotKeyTracker
     private Environment.ProcessCpuUsage _used;
     private TimeSpan _duration;
 
-    // The total cost of all commands, of those in the selected slots, and of the sampled ones among the latter.
+    // Three cost totals: all commands, the commands in the selected slots, and the sampled commands in those slots.
     private Costs _all;
     private Costs _selected;
     private Costs _sampled;

@@ -18,8 +18,8 @@ internal sealed class SentinelView(
     private readonly List<string> _names = [DefaultName];
     private Raft.Core.Member? _master;
 
-    // The last known leader's id. It is kept besides _master, because a node that has just joined learns this id before
-    // it learns the members.
+    // The last known leader's id. It is stored separately from _master, because a node that has just joined learns this
+    // id before it learns the members.
     private int _lastLeader;
     private bool _isDown;
 
@@ -114,8 +114,8 @@ internal sealed class SentinelView(
         byte[] channel = Encoding.ASCII.GetBytes(eventName);
         foreach (string name in Names)
         {
-            // Announce the members' non-TLS ports, because sentinel-port uses TLS only on a node that has no other
-            // kind. On such a node, withTls makes no difference.
+            // Announce the members' non-TLS ports, because sentinel-port normally does not use TLS. It uses TLS only on
+            // a TLS-only node, where withTls makes no difference.
             string message = details(name, member => Endpoint(member, withTls: false));
             Channels.Publish(channel, Encoding.UTF8.GetBytes(message));
             PublishToClients(channel, endpoint => details(name, endpoint));

@@ -12,7 +12,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </remarks>
 internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, Action<int, string> log) : IDisposable
 {
-    // The instructions charged for each command. Its reply costs one more instruction per 16 bytes.
+    // Each command that a script calls counts as this many Lua instructions, plus one per 16 bytes of its reply.
     private const int CallCost = 100;
 
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
@@ -40,8 +40,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         Run = run;
         Version = 2;
-        // A read may fail when this node runs out of memory. A script in a log entry must not, because replicas would
-        // diverge.
+        // A script that runs as a read may fail when this node runs out of memory. A script in a log entry must not
+        // fail for that reason, because replicas would diverge.
         _frame.CanBeDropped = _reply.CanBeDropped = !context.IsApplying;
     }
 

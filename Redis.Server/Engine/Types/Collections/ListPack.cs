@@ -380,7 +380,8 @@ internal struct ListPack
     private static bool HasCompleteEncoding(ReadOnlySpan<byte> rest)
     {
         byte encoding = rest[0];
-        // Stating the size takes 1 byte below 0xC0, at most 2 below 0xF0, 5 for 0xF0 (a long string), and 1 above.
+        // The first byte determines how many bytes state the size. Values below 0xC0 or above 0xF0 need 1 byte, 0xF0 (a
+        // long string) needs 5, and the other values need at most 2.
         return encoding < 0xC0 || (encoding < 0xF0 ? rest.Length >= 2 : encoding != 0xF0);
     }
 }

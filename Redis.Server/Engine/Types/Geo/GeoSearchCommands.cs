@@ -125,8 +125,8 @@ internal static class GeoSearchCommands
     /// <summary>
     /// Sorts by distance; <paramref name="order"/> is 1 for nearest first and -1 for farthest first. Equal distances
     /// normally keep the order in which they were found. But if COUNT cuts the result short, Redis uses an unstable
-    /// partial sort. To select the same members as Redis, that sort is reproduced here, once all nodes of the Raft
-    /// group support it.
+    /// partial sort. This method reproduces that sort in order to select the same members as Redis, provided that all
+    /// nodes of the Raft group support it.
     /// </summary>
     private static void Sort(List<GeoMatch> matches, int order, int wanted, int groupVersion)
     {

@@ -93,8 +93,8 @@ internal sealed class QuickList : RedisObject
     }
 
     /// <summary>
-    /// Returns the bytes to store in the key's record, with the fill shifted into one byte (the tag). Returns the
-    /// default unless the list is a single listpack.
+    /// Returns the bytes to store in the key's record, and a one-byte tag that encodes the list's Fill. Returns
+    /// <c>default</c> unless the list is a single listpack.
     /// </summary>
     public override PackedValue Pack()
     {
@@ -332,8 +332,8 @@ internal sealed class QuickList : RedisObject
     }
 
     /// <summary>
-    /// _quicklistMergeNodes: tries to merge the two nodes before, the two after, and then the centre with either
-    /// neighbour.
+    /// Tries to merge the two nodes before the centre node, and the two nodes after it. Then tries to merge the centre
+    /// node with each neighbour (_quicklistMergeNodes).
     /// </summary>
     private void MergeAround(QuickListNode center)
     {
