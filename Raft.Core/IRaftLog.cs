@@ -7,7 +7,8 @@ namespace Raft.Core;
 public interface IRaftLog
 {
     /// <summary>
-    /// The last compacted entry, which precedes the first entry in the log, or <see cref="EntryId.None"/>.
+    /// The last compacted entry, which precedes the first entry in the log. It is <see cref="EntryId.None"/> if nothing
+    /// has been compacted.
     /// </summary>
     EntryId Base { get; }
 

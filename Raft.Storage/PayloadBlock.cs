@@ -6,8 +6,8 @@ namespace Raft.Storage;
 
 /// <summary>
 /// A pooled, reference-counted block of memory that holds the payloads of many log entries. The producer holds one
-/// reference while it fills the block, the log one for each cached entry, and a transport one for each queued message.
-/// Releasing the last reference returns the block to the pool.
+/// reference while it fills the block. The log holds a reference for each cached entry, and a transport holds a
+/// reference for each queued message. Releasing the last reference returns the block to the pool.
 /// </summary>
 /// <remarks>
 /// One thread fills a block; any thread may retain and release it.

@@ -12,9 +12,9 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// As the disk fills, writes are refused in four stages, so that the more important writes still find space. Entries
 /// that add data are refused when the free space falls below the next snapshot's size plus <c>Reserve</c>. A snapshot
-/// being written is abandoned at half of the reserve. All entries are refused at a quarter, and the log's own writes
-/// fail at an eighth. The next snapshot is assumed to be no larger than the latest one plus the log. Methods and
-/// properties need the consensus lock unless they are documented as thread-safe.
+/// being written is abandoned when only half of the reserve is free. All entries are refused at a quarter of the
+/// reserve, and the log's own writes fail at an eighth. The next snapshot is assumed to be no larger than the latest
+/// one plus the log. Methods and properties need the consensus lock unless they are documented as thread-safe.
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
 public sealed class DiskBudget
@@ -54,9 +54,9 @@ public sealed class DiskBudget
         (_maxLogBytes, _maxSnapshotBytes, _time, _logger) = (maxLogBytes, maxSnapshotBytes, time, logger);
 
     /// <summary>
-    /// The log size at which a snapshot is due: the configured limit or, if that is less, a third of the space
-    /// available besides the latest snapshot. Another third is for the next snapshot, which may grow by the size of the
-    /// log, and the last third is for the entries written while that snapshot is taken. Thread-safe.
+    /// The log size at which a snapshot is due. It is the configured limit, capped at a third of the available space,
+    /// not counting the space for the latest snapshot. Another third is for the next snapshot, which may grow by the
+    /// size of the log, and the last third is for the entries written while that snapshot is taken. Thread-safe.
     /// </summary>
     internal long LogLimit
     {

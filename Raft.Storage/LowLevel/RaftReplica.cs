@@ -247,8 +247,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>
-    /// Stops Raft and the clock. Every pending proposal and read is refused or reported as lost; signal the apply loop
-    /// afterwards if it delivers those reports.
+    /// Stops Raft and the clock. Every pending proposal and read is refused or reported as lost. If the apply loop
+    /// delivers those outcomes, the caller must signal the loop afterwards.
     /// </summary>
     public void Stop()
     {

@@ -228,7 +228,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <summary>
     /// Within a batch: requests a linearizable read. It is confirmed before any entry that is proposed after it.
     /// </summary>
-    /// <returns>True if it was confirmed during this call, as it is at a sole voter.</returns>
+    /// <returns>True if the read was confirmed during this call, as when this member is the only voter.</returns>
     public bool RequestRead(in TWaiter reader)
     {
         Driver.Counters.Reads++;

@@ -4,8 +4,9 @@ using Raft.Core;
 namespace Raft.Storage;
 
 /// <summary>
-/// An item in the queue of a <see cref="StateMachineLoop{TResult}"/>. It is one of three things: a committed entry,
-/// with the request that proposed it if that was made on this node; a read, whose entry has index 0; or an action.
+/// An item in the queue of a <see cref="StateMachineLoop{TResult}"/>. It is one of three things: a committed entry, a
+/// read or an action. An entry that was proposed on this node comes with its request. For a read, the entry has index
+/// 0.
 /// </summary>
 internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, Request? Request, Action? Action = null)
 {

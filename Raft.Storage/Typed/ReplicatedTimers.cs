@@ -145,6 +145,8 @@ internal sealed class ReplicatedTimers
         }
     }
 
-    /// <summary>The sequence number orders timers with the same due time as they were set.</summary>
+    /// <summary>
+    /// A timer. If due times are equal, the sequence number makes timers fire in the order in which they were set.
+    /// </summary>
     private sealed record Timer(string Name, long Due, long Sequence, byte[] Command);
 }

@@ -61,8 +61,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         {
             bool isUndamaged = IsUndamaged(store, exception);
 
-            // An imported file is unsupported or a damaged copy. This cluster's own snapshot was written by a newer
-            // release, or is damaged.
+            // If the file is undamaged, its format is the problem: an imported file is unsupported, and a snapshot of
+            // this cluster must have been written by a newer release.
             throw mayImport && fields is null
                 ? isUndamaged ? SnapshotRefusedException.ForUnsupported(store.Path, exception)
                     : SnapshotRefusedException.ForDamagedCopy(store.Path, exception)
@@ -189,8 +189,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     }
 
     /// <summary>
-    /// Whether a file that cannot be loaded is undamaged, which means that its format is unsupported. The checksum
-    /// decides. If the file has no checksum (rdbchecksum no), the type of the exception decides.
+    /// Whether a file that failed to load is undamaged. If so, it failed because its format is unsupported. The
+    /// checksum shows whether the file is damaged. If the file has no checksum (rdbchecksum no), the type of the
+    /// exception decides.
     /// </summary>
     private static bool IsUndamaged(SnapshotStore store, Exception found)
     {

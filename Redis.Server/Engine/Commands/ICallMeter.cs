@@ -15,7 +15,7 @@ internal interface ICallMeter
     void OnRejected(Command? command, ReadOnlySpan<byte> error);
 
     /// <summary>
-    /// Counts a command as failed that ended with an error after it had blocked. The caller has already counted the
+    /// Records the failure of a command that blocked and later ended with an error. The caller has already counted the
     /// error reply in the error statistics.
     /// </summary>
     /// <param name="command">The command, whose call was counted when it blocked.</param>

@@ -19,8 +19,9 @@ internal static class TimeoutArgument
             return false;
         }
 
-        // A timeout too large for a long converts to a negative number. While the cluster runs at a version before
-        // GroupVersion.Timeouts, an overflow keeps its old outcome below, so that all replicas agree.
+        // A timeout too large for a long converts to a negative number. An overflow gets its own error only once all
+        // members support GroupVersion.Timeouts. Until then it is handled as in older releases, so that all replicas
+        // agree.
         long milliseconds = seconds.ToMillisecondsCeiling();
         if (seconds.Sign > 0 && (milliseconds < 0 || milliseconds > long.MaxValue - context.Now)
             && context.Version >= GroupVersion.Timeouts)

@@ -79,8 +79,8 @@ internal readonly ref struct Envelope
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
-        // A resumed command's deadline refers to this group's clock. Also, the caller may put an ASKING header in
-        // front of the result, which would be the wrong order if this header remained.
+        // A resumed command's deadline refers to this group's clock. Also, the caller may put an ASKING header in front
+        // of the result, and an ASKING header must not precede the header of a resumed command.
         ResumedPayload.Take(ref payload, out _);
         return payload;
     }

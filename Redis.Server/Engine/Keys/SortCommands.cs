@@ -211,9 +211,9 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Parses a sort weight strictly, as ZADD does. Two cases use the lenient parsing of older Redis versions instead:
-    /// replies follow Redis 7.0 rather than 8.8, or the command was replicated from an upstream Redis. Lenient parsing
-    /// follows strtod: the text ends at a NUL, leading space is skipped, and empty text is 0.
+    /// Parses a sort weight strictly, as ZADD does. Parsing is lenient instead, as in older Redis versions, if the
+    /// server emulates the replies of Redis 7.0 or the command came from an upstream Redis. Lenient parsing follows
+    /// strtod: the text ends at a NUL, leading space is skipped, and empty text is 0.
     /// </summary>
     private static bool TryScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
     {

@@ -17,8 +17,8 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<KeyspaceEven
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         KeyspaceEventClasses wanted = classes();
-        // OnFieldChanged collects fields only if hash events are enabled and have subscribers, so the check below is
-        // not needed here.
+        // OnFieldChanged collects fields only if hash events are enabled and have subscribers, so this branch need not
+        // check those conditions again.
         if (kind == EventClass.Hash && _fields.Count > 0)
         {
             Publish(wanted, database, name, key);

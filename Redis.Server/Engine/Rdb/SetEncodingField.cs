@@ -2,8 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Preserves whether a set is a listpack or a hash table, which Redis 7.0's format does not record. By default, the
-/// loader chooses the encoding from the number and the lengths of the members. If a set has the other encoding, an
-/// empty auxiliary field before its key marks it.
+/// loader chooses the encoding from the number and the lengths of the members. If that choice would be wrong for a set,
+/// an empty auxiliary field is written before the set's key.
 /// </summary>
 internal sealed class SetEncodingField
 {

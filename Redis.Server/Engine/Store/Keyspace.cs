@@ -417,7 +417,10 @@ internal sealed class Keyspace
         Watch(key, watches, !value.IsNone, earliest);
     }
 
-    /// <summary>Watches a key, given whether it existed and when it was to expire at the time of WATCH.</summary>
+    /// <summary>
+    /// Watches a key. <paramref name="exists"/> and <paramref name="expiry"/> describe the key as it was at the time of
+    /// WATCH.
+    /// </summary>
     public void Watch(ReadOnlySpan<byte> key, WatchSet watches, bool exists, long expiry)
     {
         if (watches.Add(Number, key, exists, expiry))
@@ -616,7 +619,8 @@ internal sealed class Keyspace
             || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value
                 && AreAllFieldsExpired(value));
 
-    // Sets SawExpiredKey like IsPast, if the earliest field has expired by the leader's wall clock only.
+    // The earliest field may have expired by the leader's wall clock, but not yet by cluster time. In that case this
+    // sets SawExpiredKey, so that the read is repeated after a new entry has advanced cluster time.
     private bool AreAllFieldsExpired(RedisObject value)
     {
         _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock

@@ -5,9 +5,9 @@ using System.Security.Cryptography;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The 20-byte SHA-1 digest of DEBUG DIGEST and DIGEST-VALUE, equal to that of a Redis with the same data. Unlike
-/// <see cref="Digest"/>, by which this cluster's nodes compare their states, it covers only whether a key expires, not
-/// when, and omits consumer groups.
+/// The 20-byte SHA-1 digest of DEBUG DIGEST and DIGEST-VALUE, equal to that of a Redis with the same data. It includes
+/// whether a key has an expiry, but omits the expiry time and consumer groups. This cluster's nodes compare their
+/// states with <see cref="Digest"/> instead, which includes both.
 /// </summary>
 [SuppressMessage("Security", "CA5350", Justification = "Redis digests data by SHA-1.")]
 internal sealed class RedisDigest

@@ -174,8 +174,8 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// Whether another string can reuse this string's own buffer: it must fit, and leave at most about a quarter
-    /// unused. Long buffers are never reused, because a snapshot may share them.
+    /// Whether another string can reuse this string's own buffer: the new string must fit, and leave at most about a
+    /// quarter of the buffer unused. Long buffers are never reused, because a snapshot may share them.
     /// </summary>
     public bool CanHold(PackedValue other) =>
         other.Kind == RecordKind.Text && _data is byte[] { Length: <= FrozenString.MinLength } bytes && Offset == 0

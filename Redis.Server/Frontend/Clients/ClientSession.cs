@@ -49,8 +49,8 @@ internal sealed class ClientSession
 
     /// <summary>
     /// The time, by the leader's clock, at which the client was admitted without a password; 0 if it was not. A lagging
-    /// node may admit a client although the cluster already requires a password. Once the node has applied that change,
-    /// it uses this time to reject the client (<see cref="ReplicatedUsers.LocksOut"/>).
+    /// node may admit a client although the cluster already requires a password. Once the node has applied the entry
+    /// that set the password, it uses this time to reject the client (<see cref="ReplicatedUsers.LocksOut"/>).
     /// </summary>
     public long AdmittedAt { get; set; }
 

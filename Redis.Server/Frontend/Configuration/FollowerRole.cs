@@ -7,7 +7,8 @@ namespace Redis.Server.Frontend;
 internal enum FollowerRole
 {
     /// <summary>
-    /// Master in HELLO and INFO replication, by which libraries route commands. Replica in ROLE and the full INFO.
+    /// Reports master in the replies that libraries use to route commands: HELLO and "INFO replication". Reports
+    /// replica in ROLE and the full INFO.
     /// </summary>
     Auto,
 

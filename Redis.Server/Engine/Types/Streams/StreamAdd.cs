@@ -118,8 +118,8 @@ internal static class StreamAdd
     }
 
     /// <summary>
-    /// Returns whether the XADD is a duplicate, and replies with the original entry's id if that is known. An XADD that
-    /// comes from an upstream Redis and gets here is always a duplicate: had it added an entry, Redis would have
+    /// Returns whether the XADD is a duplicate, and replies with the original entry's id if that is known. An XADD from
+    /// an upstream Redis reaches this method only if it is a duplicate. If it had added an entry, Redis would have
     /// propagated it with an explicit id.
     /// </summary>
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,

@@ -105,8 +105,8 @@ internal sealed record NodeReport
     public long DamageFound { get; init; }
 
     /// <summary>
-    /// Whether the nodes' data has diverged with no majority agreeing, or this node's data has differed from the
-    /// majority's within the last hour.
+    /// True if the nodes' data has diverged and no majority has the same data. Also true if this node's data has
+    /// differed from the majority's within the last hour.
     /// </summary>
     public bool StateDiffers { get; init; }
 
