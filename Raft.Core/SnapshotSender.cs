@@ -56,7 +56,7 @@ internal sealed class SnapshotSender(RaftState state)
             ReadOnlyMemory<byte> chunk = state.Callbacks.ReadSnapshot(progress.Id, progress.Sent, size);
             if (chunk.IsEmpty)
             {
-                // A newer snapshot has replaced this one, so start again with that.
+                // A newer snapshot has replaced this one, so start sending the newer snapshot.
                 Begin(peer);
                 return true;
             }

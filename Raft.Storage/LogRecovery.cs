@@ -235,8 +235,8 @@ internal sealed class LogRecovery
     }
 
     /// <summary>
-    /// Replays a Start record, which holds the log's last entry and last compacted entry when its segment was begun.
-    /// The first such record initializes the replay; later ones must agree with it.
+    /// Replays a Start record, which identifies the log's last entry and last compacted entry as of the segment's
+    /// creation. The first such record initializes the replay; later ones must agree with it.
     /// </summary>
     private bool TryStart(RecordReader reader, in LogRecord record)
     {

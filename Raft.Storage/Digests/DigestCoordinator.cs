@@ -15,7 +15,7 @@ internal sealed class DigestCoordinator(
     private const int PauseFactor = 200;
 
     // Once the leader has its own digest, it waits a limited time for those of the followers. The limit is this factor
-    // times the election timeout, or times the duration of its own computation if that is longer.
+    // times the longer of two durations: the election timeout, and the time that the leader's own digest took.
     private const int TimeoutFactor = 5;
 
     // For each member that waits for a snapshot, the last entry that the snapshot must hold.

@@ -123,8 +123,8 @@ public sealed class StateDigests
     internal void Stop() => CompleteCalls(static _ => true, StateComparison.None);
 
     /// <summary>
-    /// Called before an operator forces this node to recover from a lost majority. That ends a repair without replacing
-    /// the wrong state.
+    /// Logs an error if this member's state differs from the majority's. Called before an operator forces this node to
+    /// recover from a lost majority. Such a recovery ends the repair but keeps the wrong state.
     /// </summary>
     internal void WarnIfDiverged()
     {
@@ -352,7 +352,7 @@ public sealed class StateDigests
         if (_replica.Steps.Server is not { } server)
             return;
 
-        EndRepairIfDone(server); // a forced recovery ends it too, and the process may exit before the next tick
+        EndRepairIfDone(server); // a forced recovery ends the repair; the process may exit before the next tick
         // The pending CompareAsync calls start over: the new leader must begin a comparison for them.
         long deadline = Now + (StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds);
         foreach (Call call in _calls)

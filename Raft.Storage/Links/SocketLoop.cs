@@ -120,16 +120,16 @@ public sealed class SocketLoop
     internal static EpollTransport Register(Socket socket) => Next.Add(socket, onAccepted: null);
 
     /// <summary>
-    /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. On another
-    /// thread, the new connection's first request could overtake a request that arrived earlier on a different
-    /// connection.
+    /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. If the callback
+    /// ran on another thread, the new connection's first request could overtake a request that arrived earlier on a
+    /// different connection.
     /// </summary>
     internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Add(socket, onAccepted);
 
     /// <summary>
     /// Defers work to the end of the current iteration. Returns false if this thread is in no iteration, or the batch
-    /// is already too old; the caller must then do the work now. That also covers earlier callers who deferred the same
-    /// work, so their delay stays bounded.
+    /// is already too old; the caller must then do the work now. Doing it now also serves earlier callers that deferred
+    /// the same work, so their delay stays bounded.
     /// </summary>
     internal static bool TryDefer(IDeferredWork work)
     {

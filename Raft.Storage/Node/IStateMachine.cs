@@ -6,10 +6,10 @@ namespace Raft.Storage;
 
 /// <summary>
 /// The state that a <see cref="RaftNode{TResult}"/> replicates, with entries and snapshots as bytes;
-/// <see cref="RaftStateMachine{TState, TCommand, TResult}"/> is the typed form. Its methods and the functions given to
-/// <see cref="RaftNode{TResult}.ReadAsync"/> never run concurrently, so it needs no lock. An exception from any of its
-/// methods stops the node. Only <see cref="Apply"/> may also throw to reject an invalid entry
-/// (<see cref="IsRefusal"/>).
+/// <see cref="RaftStateMachine{TState, TCommand, TResult}"/> is the typed form. The state machine's methods and the
+/// functions given to <see cref="RaftNode{TResult}.ReadAsync"/> never run concurrently, so it needs no lock. An
+/// exception from any of its methods stops the node. However, <see cref="Apply"/> may throw to reject an invalid entry
+/// without stopping the node (<see cref="IsRefusal"/>).
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public interface IStateMachine<TResult>

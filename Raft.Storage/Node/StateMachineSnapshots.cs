@@ -7,7 +7,7 @@ namespace Raft.Storage;
 /// Writes and reads the content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the ids of the applied
 /// proposals (for deduplication), the results of entries with an idempotency token, and the state machine's state.
 /// <see cref="NodeSnapshot"/> adds the header and the checksum. <c>durable</c> is null unless the state machine keeps
-/// its state in a database of its own, whose checkpoint index is the last entry in that database.
+/// its state in a database of its own. The checkpoint index is the index of the last entry in that database.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
     IStateMachine<TResult> machine, DurableState<TResult>? durable, TokenResults<TResult> results,

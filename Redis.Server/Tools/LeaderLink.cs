@@ -49,8 +49,8 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                 if (reply.MovedTo is { } leader && leader != Address)
                 {
                     SwitchTo(leader);
-                    // Follow a redirect at once. Late in the call, go through the timeout check and the pause below, so
-                    // that a redirect loop ends.
+                    // Follow a redirect at once during the first half of RetryTimeout. After that, go through the
+                    // timeout check and the pause below, so that a redirect loop ends.
                     if (Stopwatch.GetElapsedTime(start) < RetryTimeout / 2)
                         continue;
                 }

@@ -28,8 +28,8 @@ internal sealed class AbsentMembers
 
     /// <summary>
     /// Returns the id of a member that can be removed, or 0. The member must have been unreachable since
-    /// <paramref name="absentSince"/> or longer, its role must have more members than intended, and one of them must be
-    /// a reachable node that joined later.
+    /// <paramref name="absentSince"/> or earlier. Its role must have more members than intended. At least one member
+    /// with that role must be reachable, and must have joined after the absence began.
     /// </summary>
     public int FindReplaced(long absentSince) => _absences.FirstOrDefault(absence =>
         absence.Value.Since <= absentSince

@@ -10,8 +10,8 @@ internal static class StreamStateCommands
 {
     private const int IdsPerCommand = 500;
 
-    // ARGV holds the two limits, and then triples of producer, idempotency id and entry id. The script may run several
-    // times for one stream, because XCFGSET with unchanged limits keeps the recorded ids.
+    // ARGV holds the two limits, and then triples of producer, idempotency id and entry id. It is safe to run the
+    // script several times for one stream, because XCFGSET with unchanged limits keeps the recorded ids.
     private static ReadOnlySpan<byte> ProducersScript =>
         "redis.pcall('XCFGSET',KEYS[1],'IDMP-DURATION',ARGV[1],'IDMP-MAXSIZE',ARGV[2]) "u8
         + "for i=3,#ARGV,3 do redis.pcall('XIDMPRECORD',KEYS[1],ARGV[i],ARGV[i+1],ARGV[i+2]) end"u8;

@@ -99,8 +99,8 @@ internal sealed class Databases
     /// <summary>
     /// The time against which a read checks for overdue keys: equal to <see cref="Clock"/>, or 0 to skip the check.
     /// <see cref="Now"/> can lag behind the leader's clock, so a key may be overdue without having expired yet. A read
-    /// that finds such a key sets <see cref="SawExpiredKey"/>. It runs again, without the check, after a new log entry
-    /// has advanced <see cref="Now"/>.
+    /// that finds such a key sets <see cref="SawExpiredKey"/>. The read then runs again, without the check, after a new
+    /// log entry has advanced <see cref="Now"/>.
     /// </summary>
     public long LeaderClock { get; set; }
 
@@ -129,7 +129,8 @@ internal sealed class Databases
     public FrozenStrings? FrozenStrings { get; private set; }
 
     /// <summary>
-    /// The same for the digest (the hash by which replicas compare their states); null if no digest is in progress.
+    /// Copy-on-write views of the long strings that the digest in progress has yet to hash; null if no digest is in
+    /// progress. The digest is the hash by which replicas compare their states.
     /// </summary>
     public FrozenStrings? FrozenDigestStrings { get; set; }
 

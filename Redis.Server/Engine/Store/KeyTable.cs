@@ -114,8 +114,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     }
 
     /// <summary>
-    /// Like <see cref="ValueAt"/>, but returns none for a value packed in a record. This suits callers that look only
-    /// for large values, streams or hashes with expiring fields, which are never packed.
+    /// Like <see cref="ValueAt"/>, but returns the default if the value is packed in a record. This suits callers that
+    /// look only for values that are never packed: large values, streams, and hashes with expiring fields.
     /// </summary>
     public RedisValue OutOfLineValueAt(int index)
     {

@@ -5,8 +5,8 @@ namespace Redis.Server.Engine;
 /// an invalidation when a key changes, expires or is deleted.
 /// </summary>
 /// <remarks>
-/// The table is node-local, not replicated. Only the thread that applies log entries and runs reads uses it, so no
-/// change is missed. A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state. See
+/// The table is node-local, not replicated. It is used by a single thread, which both applies log entries and runs
+/// reads, so no change is missed. A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state. See
 /// https://redis.io/docs/latest/develop/reference/client-side-caching/
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver

@@ -24,8 +24,8 @@ internal static class HealthCommand
     ];
 
     /// <summary>
-    /// Formats "ROLE ready", "ROLE unready REASON" if the node was ready until recently, or else "ROLE starting
-    /// REASON". The role is leader, follower or none.
+    /// Returns "ROLE ready" if the node is ready. Otherwise returns "ROLE unready REASON" if it was ready until
+    /// recently, and "ROLE starting REASON" if it was not. The role is leader, follower or none.
     /// </summary>
     public static string Describe(NodeReadiness readiness)
     {

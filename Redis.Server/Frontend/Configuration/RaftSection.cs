@@ -36,8 +36,8 @@ internal sealed class RaftSection(OptionTable table)
     public IReadOnlyList<string> Bootstrap => BootstrapName is null ? _bootstrap.Value : [];
 
     /// <summary>
-    /// The value of raft.bootstrap if it is one DNS name for all nodes, with their number; null if the option is empty
-    /// or lists each node.
+    /// The value of raft.bootstrap if it consists of one DNS name for all nodes and a node count. Null if the option is
+    /// empty or lists each node.
     /// </summary>
     public BootstrapDnsName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapDnsName.Parse(only) : null;
 
@@ -217,7 +217,9 @@ internal sealed class RaftSection(OptionTable table)
         "raft.ignored-commands", [], ',', "command,command,...", OptionFlags.None,
         "Commands that run only on the node that is asked, not through the log."));
 
-    /// <summary>Lower-case command names.</summary>
+    /// <summary>
+    /// The lower-case names of the commands that bypass the log and run only on the node that receives them.
+    /// </summary>
     public IReadOnlyList<string> IgnoredCommands => _ignoredCommands.Value;
 
     private readonly TextOption _clusterUser = table.Add(new TextOption(

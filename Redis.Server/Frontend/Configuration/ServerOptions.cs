@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// The typed settings of a node. Each property reads the option in <see cref="Table"/> that CONFIG GET and CONFIG SET
-/// use, so it always returns the current value.
+/// The typed settings of a node. Each property reads its option from <see cref="Table"/>, which CONFIG GET and CONFIG
+/// SET also use. A property therefore always returns the current value.
 /// </summary>
 internal sealed class ServerOptions(OptionTable table)
 {

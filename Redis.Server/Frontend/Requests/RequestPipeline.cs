@@ -11,9 +11,9 @@ namespace Redis.Server.Frontend;
 /// </summary>
 /// <remarks>
 /// A batch ends early when the next request has to wait (<see cref="WaitAsync"/>). There are four reasons. An earlier
-/// request, such as AUTH, may change its meaning. Too many requests are in flight (<see cref="RequestWindow"/>). This
-/// node must first apply the latest ACL changes (<see cref="UserBarrier"/>). Or clients are paused, by CLIENT PAUSE or
-/// during an election.
+/// request, such as AUTH, may change the meaning of the next request. Too many requests are in flight
+/// (<see cref="RequestWindow"/>). This node must first apply the latest ACL changes (<see cref="UserBarrier"/>). Or
+/// clients are paused, by CLIENT PAUSE or during an election.
 /// </remarks>
 internal sealed class RequestPipeline
 {
@@ -313,10 +313,10 @@ internal sealed class RequestPipeline
     private void IdentifyUser()
     {
         // Build the header before checking any permissions. The header records the ACL revision (a count of the changes
-        // to users), and the checks must see at least that revision. AdmittedAt is when the connection was accepted
-        // without a password. For a client that is not logged in, long.MaxValue has its requests rejected as soon as
-        // any password is required.
+        // to users), and the checks must see at least that revision.
         ClientSession session = _client.Session;
+        // AdmittedAt is the time at which the client was let in without a password. A client that is not logged in gets
+        // the latest possible time instead, so that its requests are rejected as soon as a password is required.
         _requests.UserHeader = session.PeerUser is not null ? null
             : _userHeaders.ForClient(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
         if (_services.Users.Replicated.LocksOut(session.AdmittedAt))

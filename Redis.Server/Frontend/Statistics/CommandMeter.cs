@@ -10,11 +10,11 @@ namespace Redis.Server.Frontend;
 /// <remarks>
 /// Reading the clock takes a measurable share of a GET's time. So when a client pipelines calls of the same fast read
 /// command, with short arguments and replies, the calls are timed together: the total is exact, and the histogram gets
-/// their average. Only the last call of such a run reads the clock; the earlier ones are called untimed.
+/// their average. Only the last call of such a run reads the clock; the earlier calls are "untimed".
 /// </remarks>
 internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICallMeter
 {
-    // A call whose request and reply together are longer is always timed.
+    // A call whose request and reply together exceed this many bytes is always timed.
     private const int MaxUntimedBytes = 1024;
 
     // Microseconds. If slowlog-log-slower-than is lower than this, every call is timed individually.

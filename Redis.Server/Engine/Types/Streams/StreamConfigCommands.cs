@@ -82,7 +82,8 @@ internal static class StreamConfigCommands
     }
 
     /// <summary>
-    /// Parses an option's value, which is 0 until the option has been seen. Returns false after replying with an error.
+    /// Parses an option's value into <c>value</c>. If <c>value</c> is already positive, the option was given twice,
+    /// which is an error. Returns false after replying with an error.
     /// </summary>
     private static bool TryRead(CommandContext context, ReadOnlySpan<byte> text, string name, long max, string unit,
         ref long value)

@@ -73,7 +73,8 @@ internal ref struct SetOptions
     }
 
     /// <summary>
-    /// Parses an option without an operand. Returns false if the word is none, or is not allowed here.
+    /// Parses an option without an operand. Returns false if the argument is not such an option, or is not allowed
+    /// here.
     /// </summary>
     private bool TryFlag(CommandArgs args, int i)
     {

@@ -24,8 +24,8 @@ internal sealed class GroupReplay(
     History history, string group, RecoveryTarget target, ToolContext context, CancellationToken stop)
 {
     /// <summary>
-    /// <see cref="AppendScriptAnswers"/> stops searching when the log has gone on for this long, by its timestamps,
-    /// without an entry that a replayed script needs.
+    /// <see cref="AppendScriptAnswers"/> searches the log for entries that a replayed script needs. It stops after
+    /// finding none for this long, as measured by the entries' timestamps.
     /// </summary>
     private const long AnswerWindowMilliseconds = 10_000;
 
@@ -67,9 +67,9 @@ internal sealed class GroupReplay(
     }
 
     /// <summary>
-    /// A script's outcome can depend on entries that follow it: the leader logs its replies to commands whose result
-    /// differs between nodes, and its decision on SCRIPT KILL. For scripts before the target, these entries are
-    /// appended even though they lie after the target, so that each script does what it did originally.
+    /// Appends the entries after the target that the replayed scripts need in order to do what they did originally. A
+    /// script's outcome can depend on two kinds of later entry. One holds the leader's reply to a command whose result
+    /// differs between nodes. The other holds the leader's decision on SCRIPT KILL.
     /// </summary>
     private static void AppendScriptAnswers(ReplayNode node, IEnumerator<LogEntry> later, LogPoint last)
     {

@@ -50,8 +50,9 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Called when a rolling upgrade raises the cluster's feature level. A feed from before hash field expiries were
-    /// replicated has offsets below <see cref="FirstOffset"/>. Its replicas need a full resync to get those expiries.
+    /// Called when a rolling upgrade raises the cluster's feature level. Older releases did not replicate the expiries
+    /// of hash fields. A feed that such a release started has offsets below <see cref="FirstOffset"/>. Its replicas
+    /// need a full resync to get those expiries.
     /// </summary>
     public void OnVersionRaised()
     {
