@@ -20,7 +20,7 @@ public readonly record struct VoteRequest(long Term, int Candidate, EntryId Last
 /// </param>
 public readonly record struct VoteReply(long Term, bool IsPreVote, bool Granted, long StoreId);
 
-/// <summary>AppendEntries; without entries a heartbeat (Raft paper, figure 2).</summary>
+/// <summary>AppendEntries (Raft paper, figure 2). A request without entries is a heartbeat.</summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="Leader">Node id of the leader.</param>
 /// <param name="Previous">The entry that precedes <paramref name="Entries"/>.</param>

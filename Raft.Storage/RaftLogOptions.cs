@@ -18,7 +18,7 @@ public sealed record RaftLogOptions
     /// <summary>Files are named <c>FileName.0000000001</c> and so on. Default redisraft.db.</summary>
     public string FileName { get; init; } = "redisraft.db";
 
-    /// <summary>Bytes of one file; a larger entry gets a file of its own. Default 16 MiB.</summary>
+    /// <summary>The size of one file in bytes. A larger entry gets a file of its own. Default 16 MiB.</summary>
     public int SegmentBytes { get; init; } = 16 * 1024 * 1024;
 
     /// <summary>

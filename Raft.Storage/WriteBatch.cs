@@ -2,7 +2,8 @@ namespace Raft.Storage;
 
 /// <summary>
 /// Encoded log records that wait to be written to disk, in order. <see cref="LogWriter"/> fills a batch, and
-/// <see cref="LogSyncer"/> writes it. They are held in fixed-size blocks, so that growing copies nothing.
+/// <see cref="LogSyncer"/> writes it. The records are held in fixed-size blocks, so that the batch can grow without
+/// copying them.
 /// </summary>
 internal sealed class WriteBatch
 {

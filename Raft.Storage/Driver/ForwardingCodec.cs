@@ -26,7 +26,8 @@ internal static class ForwardingCodec
     // The frame header, term, session id, oldest unresolved number, StartsAtOldest flag and proposal count.
     private const int HeadSize = PeerCodec.HeaderSize + 8 + 8 + 8 + 1 + 4;
 
-    // A flag that says whether a condition follows, and the payload length. The condition lies between the two.
+    // The size of a proposal's two fixed fields: a flag that says whether it has a condition, and the payload length.
+    // The condition, if any, is stored between these fields.
     private const int EntryHeadSize = 1 + 4;
 
     public static void Write(IFrameQueue queue, in ForwardingFrameInfo head, List<ForwardedEntry> entries)

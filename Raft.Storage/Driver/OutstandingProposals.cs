@@ -15,11 +15,11 @@ internal readonly record struct OutstandingProposal<T>(
 /// decides when a proposal may be sent again. Used under the lock that guards the Raft server.
 /// </summary>
 /// <remarks>
-/// Resending to the same leader is always safe, because it accepts each sequence number once. Resending to a new leader
-/// is not: it may have inherited the proposal's entry, and would then commit the proposal twice. So the queue waits
-/// until an entry of a later term is applied. Terms never decrease along a log, so an old entry that has not been
-/// applied by then never will be, and its proposal can be sent again. Each proposal thus takes effect at most once, and
-/// in order.
+/// Resending to the same leader is always safe, because a leader accepts each sequence number only once. Resending to a
+/// new leader is not safe: that leader may have inherited the proposal's entry, and would then commit the proposal
+/// twice. So the queue waits until an entry of a later term is applied. Terms never decrease along a log, so an old
+/// entry that has not been applied by then never will be, and its proposal can be sent again. Each proposal thus takes
+/// effect at most once, and in order.
 /// </remarks>
 internal sealed class OutstandingProposals<T>
 {

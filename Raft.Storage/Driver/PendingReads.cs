@@ -69,8 +69,8 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     }
 
     /// <summary>
-    /// Fails the reads that wait for a leader once <paramref name="expectsLeader"/> is false, which means that no
-    /// leader has been reachable for too long.
+    /// Fails the reads that wait for a leader once <paramref name="expectsLeader"/> is false, which means that this
+    /// node has gone too long without a reachable leader.
     /// </summary>
     public void OnTick(bool expectsLeader)
     {

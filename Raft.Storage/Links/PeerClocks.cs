@@ -91,7 +91,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 
     /// <summary>
     /// Computes the correction. If a majority of the voters is ahead of this node's clock, the correction is the
-    /// largest offset that all of that majority reach. The same applies, with a negative sign, if a majority is behind.
+    /// largest amount by which a majority is ahead. The same applies, with a negative sign, if a majority is behind.
     /// Otherwise the correction is 0. This node, and voters without a sample, have the offset 0.
     /// </summary>
     private Comparison Compare(ClusterConfiguration members, long localEpoch)

@@ -28,7 +28,9 @@ internal abstract class PeerMessages
     protected virtual long SnapshotPermit => 0;
 
     /// <summary>Decodes a frame and passes it to Raft. The frame's bytes are valid only during the call.</summary>
-    /// <exception cref="FormatException">The frame is malformed or no Raft message. Raft is unchanged.</exception>
+    /// <exception cref="FormatException">
+    /// The frame is malformed or is not a Raft message. Raft is unchanged.
+    /// </exception>
     public static void Dispatch(RaftServer server, int from, PeerFrame kind, ref ByteReader reader,
         PeerFrameContext scratch)
     {
@@ -88,8 +90,9 @@ internal abstract class PeerMessages
     {
         if (QueueTo(to, PeerFrame.AppendReply) is { } queue)
         {
-            // IsQuiet accepts the longer heartbeat interval of an idle leader. But status flags travel only in replies
-            // to the leader. So clear IsQuiet while any flag is set, to keep the heartbeats frequent.
+            // By setting IsQuiet, a follower lets an idle leader send heartbeats less often. But the status flags reach
+            // the leader only in replies. So clear IsQuiet while any flag is set, to keep the heartbeats and their
+            // replies frequent.
             PeerStatusFlags flags = StatusFlags;
             PeerCodec.Write(queue, message with { IsQuiet = message.IsQuiet && flags == 0 }, WallClock, flags);
         }

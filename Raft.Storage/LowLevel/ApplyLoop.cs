@@ -60,8 +60,9 @@ public abstract class ApplyLoop : IDisposable
     public long HandOverCount => Volatile.Read(ref _handOvers);
 
     /// <summary>
-    /// Whether a snapshot from the leader is replacing the state. No read may run meanwhile. At first the state is
-    /// incomplete, and later it may hold writes that were submitted after the read. Readable only on the loop.
+    /// Whether a snapshot from the leader is replacing the state. No read may run meanwhile. Early in the installation,
+    /// a read would see incomplete state. Later, it could see writes that were submitted after the read itself.
+    /// Readable only on the loop.
     /// </summary>
     public bool IsInstallingSnapshot { get; internal set; }
 

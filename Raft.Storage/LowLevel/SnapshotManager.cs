@@ -205,8 +205,8 @@ public sealed class SnapshotManager
     }
 
     /// <summary>
-    /// Within a step: whether <see cref="RetainAfter"/> asks for more than compaction is likely to keep, estimated as a
-    /// third of the log's entries.
+    /// Within a step: whether <see cref="RetainAfter"/> asks for more entries than compaction is likely to keep.
+    /// Compaction is assumed to keep a third of the log's entries.
     /// </summary>
     private bool IsReaderLagging()
     {
@@ -215,8 +215,8 @@ public sealed class SnapshotManager
     }
 
     /// <summary>
-    /// Within a step: how many entries up to an index the reader of <see cref="RetainAfter"/> still needs. Returns 0 if
-    /// some entries that it needs have already been compacted.
+    /// Within a step: counts the entries, up to the given index, that the external reader still needs (see
+    /// <see cref="RetainAfter"/>). Returns 0 if some of those entries have already been compacted.
     /// </summary>
     private long RetainedCount(long through) =>
         RetainAfter?.Invoke() is { } after && after >= _replica.Files!.Log!.Base.Index

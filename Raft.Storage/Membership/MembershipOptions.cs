@@ -29,9 +29,10 @@ public sealed record MembershipOptions
     public MemberRole Role { get; init; }
 
     /// <summary>
-    /// Whether the operator has assigned this node its address. If so, and the node rejoins under a new id, it takes an
-    /// older member at the same address for its own former identity, and removes that member. This would be unsafe with
-    /// an automatically assigned address, which may have belonged to another member that is merely down.
+    /// Whether the operator has assigned this node its address. When such a node rejoins under a new id, it assumes
+    /// that an older member with the same address is its own former identity. It therefore removes that member. This
+    /// would be unsafe with an automatically assigned address, which may have belonged to another member that is merely
+    /// down.
     /// </summary>
     public bool HasFixedAddress { get; init; }
 

@@ -11,8 +11,8 @@ namespace Raft.Storage;
 /// <remarks>
 /// Once the leader is connected to all members and each speaks the current version, the leader makes that version the
 /// required one and notifies the members. Every node stores the required version in its metadata file, and from then on
-/// rejects connections of older peers. Older releases refuse to open that file. New entry formats are proposed only
-/// after that. Methods are called under the consensus lock; properties may be read by any thread.
+/// rejects connections of older peers. Older releases then refuse to open that file. New entry formats are proposed
+/// only after this upgrade. Methods are called under the consensus lock; properties may be read by any thread.
 /// </remarks>
 /// <param name="offered">The version that this node is configured to speak.</param>
 /// <param name="network">Reaches the other members.</param>

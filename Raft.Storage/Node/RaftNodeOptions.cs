@@ -135,9 +135,9 @@ public sealed record RaftNodeOptions
     } = new() { MaxEntryBytes = DefaultMaxEntryBytes, MaxUncommittedBytes = DefaultMaxUncommittedBytes };
 
     /// <summary>
-    /// Enables mutual TLS. The certificate must name the host of <see cref="Address"/>. A node
-    /// is both server and client, so an extended key usage must allow serverAuth and clientAuth. Without TLS, anyone
-    /// who reaches the port can read and change the replicated state.
+    /// Enables mutual TLS. The certificate must name the host of <see cref="Address"/>. A node is both server and
+    /// client. So if the certificate has an extended key usage extension, that extension must allow serverAuth and
+    /// clientAuth. Without TLS, anyone who reaches the port can read and change the replicated state.
     /// </summary>
     public X509Certificate2? Certificate { get; init; }
 

@@ -44,7 +44,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         if (Info is null)
             return $"{Id,-5} {Address,-22} {Failure}";
 
-        string role = Info.IsLeader && !leads ? "deposed" // another node isCurrentLeader in a later term
+        string role = Info.IsLeader && !leads ? "deposed" // another node leads in a later term
             : Info.IsLearner ? "learner" : Info.Role;
         return $"{Id,-5} {Address,-22} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "

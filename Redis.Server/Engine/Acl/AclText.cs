@@ -103,7 +103,9 @@ internal static class AclText
 
     private static bool IsSelector(string rule) => rule.StartsWith('(');
 
-    /// <summary>Splits a selector into words, as it is written in a file.</summary>
+    /// <summary>
+    /// Splits a selector at its spaces, into the words that a file contains. Any other rule is a single word.
+    /// </summary>
     private static string[] WordsOf(string rule) => IsSelector(rule) ? rule.Split(' ') : [rule];
 
     /// <summary>Whether a word needs no quoting.</summary>

@@ -2,9 +2,9 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Checks a request's ACL permissions again when it is applied, if the replicated ACL users have changed since the
-/// receiving node checked the request. Suppose a user's rights were revoked, but that node has not applied the change
-/// yet: without the second check, the user could go on reading and writing there. The check uses only replicated state,
-/// so all nodes agree. Apply thread only.
+/// receiving node checked the request. Suppose a user's rights were revoked, but the receiving node has not applied the
+/// change yet. Without the second check, the user could go on reading and writing through that node. The check uses
+/// only replicated state, so all nodes agree. Apply thread only.
 /// </summary>
 internal sealed class OrderedRights(CommandContext context)
 {

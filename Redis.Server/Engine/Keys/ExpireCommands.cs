@@ -92,7 +92,8 @@ internal static class ExpireCommands
         }
 
         // A time in the past deletes the key. ExpiryCutoff is normally the current time. For commands replicated from
-        // an upstream Redis, it lies before every time, because that server sends its own DEL when the key expires.
+        // an upstream Redis, the cutoff is earlier than any expiry time. The key is then kept, because the upstream
+        // server sends its own DEL when the key expires.
         if (at <= context.ExpiryCutoff)
         {
             keyspace.Remove(key);

@@ -282,8 +282,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Marks the unused end of the current block as free space. That space joins a free list only if the block is
-    /// closed because it is full, and not because it is about to be evacuated.
+    /// Marks the unused end of the current block as free space. If the block is full, that space joins a free list. If
+    /// the block is closed for an evacuation instead, the space is not reused.
     /// </summary>
     private void CloseBlock(bool isFull)
     {

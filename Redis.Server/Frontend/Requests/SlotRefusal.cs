@@ -8,7 +8,8 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal static class SlotRefusal
 {
-    // A TRYAGAIN without further text (matched with its CR) means that the request's keys are being migrated.
+    // A TRYAGAIN without further text means that the request's keys are being migrated. Its prefix ends with a carriage
+    // return, so that it matches no other TRYAGAIN.
     private static readonly byte[][] Prefixes =
     [
         "-MOVED "u8.ToArray(), "-ASK "u8.ToArray(), "-TRYAGAIN\r"u8.ToArray(), "-TRYAGAIN Leadership "u8.ToArray(),

@@ -44,8 +44,9 @@ internal sealed class AccessComparison(
     /// </remarks>
     public byte[]? RefusalOf(ClientLogin login)
     {
-        // Nothing is refused if the leader is not stricter than this node, if this node requires a password itself (by
-        // default or for this user), or if the user is replicated through the log and so is the same everywhere.
+        // Nothing is refused in three cases. The leader is no stricter than this node. Or this node requires a password
+        // itself, by default or for this user. Or the user is replicated through the log, and so is the same on all
+        // nodes.
         if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AuthConfigSummary? leader)
             || !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword
             || (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _)))
@@ -70,7 +71,8 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                // Poll faster while a difference awaits its second sighting, or while a peer is stricter.
+                // Poll faster while a new difference has yet to be confirmed by a second poll, or while a peer requires
+                // a password and this node does not.
                 bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupView group = GroupView.Of(consensus, self);

@@ -84,8 +84,9 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
     }
 
     /// <summary>
-    /// Returns the existing groups, including those that the named nodes only know of, and then one destination for
-    /// each list of nodes that are in no cluster yet.
+    /// Returns the destinations. The existing groups come first: those of the nodes that the operator named, and any
+    /// other groups that these nodes know of. Then follows one destination for each list of nodes that are not in a
+    /// cluster yet.
     /// </summary>
     private List<RestoreDestination> FindDestinations()
     {

@@ -47,8 +47,8 @@ internal readonly record struct BitField(bool IsSigned, int Width)
     {
         long room = unchecked(Max - value);
 
-        // For i64, the subtraction wraps around if the value is negative, so room is then ignored. Underflows is the
-        // mirror image.
+        // For i64, the subtraction wraps around if the value is negative, so 'room' is ignored in that case. The
+        // Underflows method makes the same checks for the minimum.
         return value > Max || (Width != 64 && increment > room) || (value >= 0 && increment > 0 && increment > room);
     }
 

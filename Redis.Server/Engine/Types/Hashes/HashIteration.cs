@@ -97,9 +97,9 @@ internal static class HashIteration
                 ReplyField(context.Reply, new HashField(cursor.Field, cursor.Value), hasValues);
             return;
         }
-        // A hash table (unlike a listpack) can be sampled by index. Older releases do so only if no field has an
-        // expiry, and the two methods pick different fields. Replicas must agree, so the old rule applies until all
-        // members of the Raft group are upgraded.
+        // A hash table (unlike a listpack) can be sampled by index. Older releases sample by index only if no field has
+        // an expiry. Otherwise they use another method, which picks different fields. Replicas must agree, so the old
+        // rule applies until all members of the Raft group are upgraded.
         bool drawsByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
         // Some fields have expired. Draw at random and retry, provided that an eighth of all fields remain eligible.

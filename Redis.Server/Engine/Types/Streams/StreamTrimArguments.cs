@@ -18,7 +18,7 @@ internal struct StreamTrimArguments
     public bool IsSpecified { get; private set; }
 
     /// <summary>
-    /// Parses the option at <paramref name="index"/> and advances past it. Returns false if the argument is no trim
+    /// Parses the option at <paramref name="index"/> and advances past it. Returns false if the argument is not a trim
     /// option. Also returns false for an invalid option, after replying with an error and setting
     /// <paramref name="hasFailed"/>.
     /// </summary>

@@ -105,7 +105,8 @@ internal ref struct IncrementOptions
     }
 
     /// <summary>
-    /// Parses an option without an operand. Returns false if the word is none, or is not allowed here.
+    /// Parses an option without an operand. Returns false if the argument is not such an option, or is not allowed
+    /// here.
     /// </summary>
     private bool TryFlag(CommandArgs args, int i)
     {
@@ -119,8 +120,8 @@ internal ref struct IncrementOptions
     }
 
     /// <summary>
-    /// Parses an option with an operand. On false, <paramref name="hasFailed"/> says whether an error reply has already
-    /// been written; otherwise the option is unknown or not allowed here.
+    /// Parses an option with an operand. Returns false if the option is unknown or not allowed here. Also returns false
+    /// after replying with an error, and then sets <paramref name="hasFailed"/>.
     /// </summary>
     private bool TryOperand(CommandContext context, CommandArgs args, int i, out bool hasFailed)
     {

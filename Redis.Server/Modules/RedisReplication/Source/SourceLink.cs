@@ -290,8 +290,9 @@ internal sealed class SourceLink : IDisposable
     }
 
     /// <summary>
-    /// Updates the selected database and the two flags for one command from the source. Returns why the command cannot
-    /// be replicated, or null.
+    /// Examines one command from the source. Tracks the selected database, whether a transaction is open, and whether
+    /// the source has requested an acknowledgement. Returns null if the command can be replicated, and otherwise the
+    /// reason why not.
     /// </summary>
     private string? Inspect(ReadOnlySpan<byte> bytes, int length, ref int database, ref bool isInTransaction,
         ref bool isAckRequested)
