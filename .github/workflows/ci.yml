@@ -142,6 +142,7 @@ jobs:
           - sudo apt-get install -y --no-install-recommends wine wine64 && dotnet cake --target=Wine
           - dotnet cake --target=Soak --minutes=60
           - dotnet cake --target=ServerSoak --minutes=60
+          - dotnet run -c Release --project Redis.Server.Tests -- simulate-groups 1800 $RANDOM$((RANDOM % 10))000
           - dotnet cake --target=Differential --minutes=30
           - dotnet cake --target=KillLoop --rounds=100
           - dotnet cake --target=KillLoop --replica --minutes=60
