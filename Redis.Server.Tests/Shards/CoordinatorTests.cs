@@ -345,6 +345,8 @@ internal sealed class CoordinatorTests
         _shards[0].Start();
         _shards[2].Start();
         _shards.Cluster.RunFor(3000);
+        Assert.That(_shards[1].Call($"RAFT.SHARDGROUP LINK {Address(0)}"), Does.Contain(Coordination.DivergedReason));
+        Assert.That(_shards[0].Call($"RAFT.SHARDGROUP TAKEOVER {Address(1)}"), Is.EqualTo("OK"));
         _shards.LinkAll();
         Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
     }
@@ -420,6 +422,121 @@ internal sealed class CoordinatorTests
         Assert.That(_shards[0].State.Coordination.IsCoordinator);
     }
 
+    [Test]
+    public void ASplitSideThatChangedNoUserFollowsTheOther(
+        [Values("ACL DELUSER bob", "ACL SETUSER bob off")] string line)
+    {
+        StartAndSplit();
+        Assert.That(_shards[0].Call(line), Does.Not.StartWith("-"));
+        Assert.That(_shards[1].Call("SCRIPT LOAD 'return 1'"), Does.Not.StartWith("-"));
+
+        _shards.LinkAll();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void DivergedSidesAreLinkedOnlyOnceTheOperatorHasChosenOne([Values(0, 1)] int kept)
+    {
+        StartAndSplit();
+        _shards.Groups.ToList().ForEach(group => group.TakeSnapshot());
+        _shards.Cluster.Nodes.ToList().ForEach(node => node.Restart());
+        Assert.That(_shards[kept].Call("ACL DELUSER bob"), Is.EqualTo("1"));
+        Assert.That(_shards[1 - kept].Call("ACL SETUSER ann on"), Is.EqualTo("OK"));
+
+        Assert.That(_shards[0].Call($"RAFT.SHARDGROUP LINK {Address(1)}"), Does.Contain(Coordination.DivergedReason));
+        Assert.That(_shards[1].Call($"RAFT.SHARDGROUP LINK {Address(0)}"), Does.Contain(Coordination.DivergedReason));
+        Assert.That(_shards[kept].Call($"RAFT.SHARDGROUP TAKEOVER {Address(kept)}"), Does.StartWith("-ERR no shard"));
+        Assert.That(_shards[kept].Call("RAFT.SHARDGROUP TAKEOVER nonsense"), Does.StartWith("-ERR invalid address"));
+        Assert.That(_shards[kept].Call($"RAFT.SHARDGROUP TAKEOVER {Address(1 - kept)}"), Is.EqualTo("OK"));
+        _shards.LinkAll();
+        Assert.That(_shards.Groups.Select(group => group.Call("ACL USERS")), Is.All.EqualTo("[default]"));
+    }
+
+    [Test]
+    public void DivergedSidesThatReplaceJoinsKeepTheirOwnUsersAndSaySo([Values("no", "yes")] string isExternal)
+    {
+        StartAndSplit($"--raft.external-sharding {isExternal}");
+        _shards[0].Call("ACL DELUSER bob");
+        _shards[1].Call("ACL SETUSER ann on");
+
+        foreach (SimulatedShard group in _shards.Groups)
+            Assert.That(group.Call(Replace((0, "0 4999"), (1, "5000 16383"))), Is.EqualTo("OK"));
+
+        _shards.Cluster.RunFor(15_000);
+        Assert.That(_shards.Groups.Select(group => group.Call("ACL USERS")),
+            Is.EqualTo(["[default]", "[ann, bob, default]"]));
+        Assert.That(_shards[1].Call("SET c 1"), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call("ACL DELUSER ann"),
+            Does.StartWith("-ERR done in this shard group").And.Contains(Coordination.DivergedReason));
+        Assert.That(_shards[0].Nodes[0].Warnings, Has.Some.Contains(Coordination.DivergedReason));
+        Assert.That(_shards[0].Call($"RAFT.SHARDGROUP TAKEOVER {Address(1)}"), Is.EqualTo("OK"));
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void AGroupThatTookOverWithoutKnowingOfItsRemovalDoesNotUndoARevocation([Values] bool isListedWithoutSlots)
+    {
+        Start("0:4999", "5000:16383");
+        _shards.Cut(0, 1);
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo("OK"));
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Does.StartWith("-ERR done"));
+        _shards[0].Call(isListedWithoutSlots ? Replace((0, "0 16383"), (1, "")) : Replace((0, "0 16383")));
+        _shards.Cluster.RunFor(20_000);
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Is.EqualTo("0"));
+
+        _shards.Cluster.Network.Heal();
+        _shards[0].Call(Replace((0, "0 16383"), (1, "")));
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    [Test]
+    public void AGroupThatHasSlotsOnlyInItsOwnTableCannotTakeOver()
+    {
+        StartTwo("--raft.external-sharding yes");
+        Assert.That(_shards[0].Call(Replace((0, "0 16383"), (1, ""))), Is.EqualTo("OK"));
+        _shards.Settle();
+        _shards.Cut(0, 1);
+        _shards.Cluster.RunFor(20_000);
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Is.EqualTo("1"));
+
+        Assert.That(_shards[1].Call("RAFT.SHARDGROUP TAKEOVER"), Is.EqualTo($"-{Coordination.StaleError}"));
+        _shards.Cluster.Network.Heal();
+        _shards.Settle();
+        Assert.That(Logins(), Is.All.StartWith("-WRONGPASS"));
+    }
+
+    /// <summary>The third group is the only survivor that has the deletion, and acknowledges it to a retry.</summary>
+    [Test]
+    public void ARevocationThatOnlyARetryAcknowledgedIsNotUndone()
+    {
+        Start();
+        _shards[1].Stop();
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Does.StartWith("-ERR done"));
+        _shards[0].Stop();
+        _shards[2].Call(Replace((2, "10000 16383")));
+        _shards[1].Start();
+        _shards.Cluster.RunFor(3000);
+        Assert.That(_shards[1].Call(Replace((1, "0 9999"))), Is.EqualTo("OK"));
+
+        Assert.That(_shards[2].Call("ACL DELUSER bob"), Is.EqualTo("0"));
+        Assert.That(_shards[1].Call("ACL SETUSER ann on"), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call($"RAFT.SHARDGROUP LINK {Address(2)}"), Does.Contain(Coordination.DivergedReason));
+    }
+
+    [Test]
+    public void AGroupThatOnlyTheCoordinatorHasRemovedIsStillWaitedFor()
+    {
+        Start();
+        _shards[0].Call(Replace((0, "0 4999"), (1, "5000 9999")));
+
+        Assert.That(_shards[0].Call("ACL DELUSER bob"),
+            Does.StartWith("-ERR done in this shard group, but not yet in c"));
+        _shards[1].Call(Replace((0, "0 4999"), (1, "5000 9999")));
+        Assert.That(_shards[0].Call("ACL DELUSER bob"), Is.EqualTo("0"));
+    }
+
     private static string Load(string library, string function) =>
         $"FUNCTION LOAD REPLACE \"#!lua name={library}\\nredis.register_function('{function}', function() return '{library}' end)\"";
 
@@ -454,6 +571,23 @@ internal sealed class CoordinatorTests
             let node = _shards[pair.Group].Describe().Nodes[0]
             let ranges = pair.Range.Length > 0 ? $"1 1 {pair.Range} 1 0" : "0 1"
             select $"{_shards[pair.Group].Id} {ranges} {node.Id} {node.Address}");
+
+    private void StartTwo(string options)
+    {
+        _shards = new SimulatedShards(new ClusterSettings { Nodes = 1, Options = options }, "0:4999", "5000:16383");
+        _shards.LinkAll();
+        Assert.That(_shards[1].Call(Bob), Is.EqualTo("OK"));
+    }
+
+    /// <summary>Two groups that share the user bob, and then each remove the other.</summary>
+    private void StartAndSplit(string options = "")
+    {
+        StartTwo(options);
+        Assert.That(_shards[0].Call(Replace((0, "0 4999"))), Is.EqualTo("OK"));
+        Assert.That(_shards[1].Call(Replace((1, "5000 16383"))), Is.EqualTo("OK"));
+    }
+
+    private string Address(int group) => SimulatedShard.AddressOf(_shards[group].Nodes[0]);
 
     private string[] Logins() => [.. _shards.Groups.Select(group => group.Call("AUTH bob secret"))];
 }

@@ -180,6 +180,27 @@ internal sealed class LostGroupTests
         Assert.That(await One.AskAsync("CLUSTER", "INFO"), Does.Contain("cluster_known_nodes:1"));
     }
 
+    [Test]
+    public async Task RebalanceJoinsDivergedGroupsOnlyOnceTheOperatorHasChosenOne()
+    {
+        Assert.That(await One.AskAsync("ACL", "SETUSER", "bob", "on"), Is.EqualTo("+OK"));
+        foreach ((int group, string first, string last) in new[] { (0, "0", "8191"), (1, "8192", "16383") })
+        {
+            Assert.That(await _groups[group].AskAsync("RAFT.SHARDGROUP", "REPLACE", "1", TestGroups.IdOf(group),
+                "1", "0", first, last, "1", "0"), Is.EqualTo("+OK"));
+        }
+
+        Assert.That(await One.AskAsync("ACL", "DELUSER", "bob"), Is.EqualTo(":1"));
+        Assert.That(await Other.AskAsync("ACL", "SETUSER", "ann", "on"), Is.EqualTo("+OK"));
+        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "rebalance", One.Address, Other.Address),
+            Does.Contain(Coordination.DivergedReason));
+
+        Assert.That(await One.AskAsync("RAFT.SHARDGROUP", "TAKEOVER", Other.Address), Is.EqualTo("+OK"));
+        await RunAsync("rebalance", One.Address, Other.Address);
+        await Eventually.TrueAsync("the deletion to arrive",
+            async () => await Other.AskAsync("ACL", "GETUSER", "bob") == "(nil)");
+    }
+
     /// <summary>When it comes back it hears that the slots are not its own.</summary>
     [Test]
     public async Task Slots_come_back_from_a_group_that_died()

@@ -9,6 +9,12 @@ internal interface ISharedItemObserver
     /// <summary>A command has changed or deleted an item.</summary>
     void OnItemChanged(SharedItemKind kind, string name);
 
+    /// <summary>
+    /// A request has succeeded without changing an item: a deletion found no user, or a retried RAFT.ONCE request got
+    /// its stored reply. It acknowledges an earlier change, which may not have reached the other groups yet.
+    /// </summary>
+    void OnChangeRepeated();
+
     /// <summary>SCRIPT FLUSH has removed all scripts, in this group only.</summary>
     void OnScriptsFlushed();
 

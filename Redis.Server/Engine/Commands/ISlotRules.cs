@@ -14,13 +14,6 @@ internal interface ISlotRules
     void BeginRequest();
 
     /// <summary>
-    /// Called when a client retries a change of users, functions or scripts with RAFT.ONCE (an idempotent request), and
-    /// gets the stored reply. Such a change must reach all shard groups before the client is answered. The first
-    /// attempt may not have got that far, so the reply to the retry must wait too.
-    /// </summary>
-    void OnMetadataChangeRepeated();
-
-    /// <summary>
     /// Returns true if this group may run the command. Otherwise writes an error reply, such as MOVED.
     /// </summary>
     bool Admits(Command command, CommandArgs args);

@@ -373,8 +373,8 @@ internal sealed class CommandRunner(
         if (_once.TryReplyToDuplicate(request, out ReadOnlySpan<byte> repeated))
         {
             client?.Database = _commands.DatabaseAfter(payload, repeated, context.Keyspace.Number);
-            if (context.Slots is { } slots && _commands.Any(payload, static command => command.IsForAllGroups))
-                slots.OnMetadataChangeRepeated();
+            if (_commands.Any(payload, static command => command.IsForAllGroups))
+                context.SharedItemObserver?.OnChangeRepeated();
 
             return;
         }

@@ -197,6 +197,9 @@ internal sealed class UserEntries(UserDirectory users)
             }
         }
 
+        if (deleted == 0)
+            context.SharedItemObserver?.OnChangeRepeated();
+
         context.Reply.Integer(deleted);
     }
 }

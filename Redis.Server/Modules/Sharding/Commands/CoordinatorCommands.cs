@@ -44,6 +44,20 @@ internal static class CoordinatorCommands
                 ? MetadataService.UnconfirmedChangeError(missing) : null);
     }
 
+    /// <summary>
+    /// TAKEOVER address: makes this group the coordinator, and lets its metadata replace the diverged metadata of the
+    /// group at that address, once the two groups are linked.
+    /// </summary>
+    public static async Task<string?> SupersedeAsync(ShardingService sharding, string ownId, string address)
+    {
+        GroupDigest? theirs = await sharding.Finder.TryFetchDigestAsync(address).ConfigureAwait(false);
+        return sharding.State.IsRestored ? ShardState.RestoredError
+            : !sharding.State.Coordination.Position.HasDivergedFrom(theirs?.Position)
+                ? $"ERR no shard group whose users and functions have diverged from this one's answers at {address}"
+            : await sharding.Proposals.RunAsync(
+                new ShardWriter(ShardAction.Supersede).Text(ownId).Position(theirs!.Position!)).ConfigureAwait(false);
+    }
+
     /// <summary>TAKEOVER: makes this group the coordinator in place of a lost one.</summary>
     public static async Task<string?> TakeOverAsync(ShardingService sharding)
     {

@@ -28,12 +28,12 @@ internal static class PeerCommands
     /// </summary>
     public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
     {
-        CommandContext context = client.Services.Context;
-        bool hasPosition = context.Version >= GroupVersion.OrderedMetadata;
-        if (context.Version < GroupVersion.ShardAgreement || context.Shards.Table is null)
+        (ShardState state, int version) = (client.Services.Sharding.State, client.Services.Context.Version);
+        ShardTable table = state.TableOrAllSlots(client.Services.Host.Self.ClusterId);
+        if (version < GroupVersion.ShardAgreement || (state.Table is null && !state.Coordination.IsOrdered))
             answer.Error(ShardState.AloneError);
         else
-            answer.BulkString(GroupDigest.Write(context.Shards, hasPosition).ToBase64());
+            answer.BulkString(GroupDigest.Write(state, table, version >= GroupVersion.OrderedMetadata).ToBase64());
     });
 
     /// <summary>
@@ -90,7 +90,7 @@ internal static class PeerCommands
                     _ = (reader.Number(), reader.Items());
                     break;
                 case ShardAction.Sync when version >= GroupVersion.OrderedMetadata:
-                    _ = (reader.Position(), reader.Position(), reader.Items());
+                    _ = (reader.Position(), reader.Position(), reader.Items(), reader.Flag());
                     break;
                 case ShardAction.Published:
                     _ = reader.Number();

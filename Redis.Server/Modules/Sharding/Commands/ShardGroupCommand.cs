@@ -26,7 +26,7 @@ internal static class ShardGroupCommand
         ("MIGRATE <slots>", "Move some keys of migrating slots to their new group."),
         ("COORDINATOR", "Return the group that orders changes of users and functions, the epoch and the version."),
         ("HANDOVER <group-id>", "Move the coordinator role from this group to another one."),
-        ("TAKEOVER", "Make this group the coordinator in place of a lost one."),
+        ("TAKEOVER [<host:port>]", "Become the coordinator in place of a lost one, or of that node's diverged one."),
         ("RESUME", "Let a restored or joining group serve without hearing from the others."),
     ];
 
@@ -62,15 +62,17 @@ internal static class ShardGroupCommand
             ("ADD", _) => Add(client, words, reply),
             ("REPLACE", _) => Replace(client, words, revision: null, after: 0, reply),
             ("REPLACEIF", _) => ReplaceIf(client, words, reply),
-            ("LINK", 3) => HostPort.TryParse(words[2], out _, out _)
-                ? ShardCommands.Defer(client, LinkAsync(services, words[2]))
-                : ShardCommands.Fail(reply, "ERR invalid address/port specified"),
+            ("LINK" or "TAKEOVER", 3) when !HostPort.TryParse(words[2], out _, out _) =>
+                ShardCommands.Fail(reply, "ERR invalid address/port specified"),
+            ("LINK", 3) => ShardCommands.Defer(client, LinkAsync(services, words[2])),
             ("MIGRATE", 3) => SlotMigration.Run(client, words[2], reply),
             ("HOLD", _) => Hold(client, reply),
             ("COORDINATOR", 2) => CoordinatorCommands.Show(client, reply),
             ("HANDOVER", 3) =>
                 ShardCommands.Defer(client, CoordinatorCommands.HandOverAsync(services.Sharding, words[2])),
             ("TAKEOVER", 2) => ShardCommands.Defer(client, CoordinatorCommands.TakeOverAsync(services.Sharding)),
+            ("TAKEOVER", 3) => ShardCommands.Defer(
+                client, CoordinatorCommands.SupersedeAsync(services.Sharding, services.Host.Self.ClusterId, words[2])),
             ("RESUME", 2) => services.Context.Version < GroupVersion.OrderedMetadata
                 ? ShardCommands.Fail(reply, "ERR RESUME needs release 0.3.0 on all nodes of the group")
                 : ShardCommands.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true)),

@@ -17,6 +17,11 @@ namespace Redis.Server.Modules.Sharding;
 /// never outranks a takeover.
 /// </para>
 /// <para>
+/// That argument fails once an operator removes a group that has slots, because both sides of such a split can then
+/// acknowledge changes. So a coordinator begins a new <see cref="MetadataPosition.Branch"/> before it acknowledges a
+/// change without the removed group. If both sides have done so, an operator must choose which one is kept.
+/// </para>
+/// <para>
 /// Release 0.2.0 has no coordinator: its groups gossip changes, and the later timestamp wins. A newer group also
 /// gossips until all groups have been upgraded.
 /// </para>
@@ -26,10 +31,31 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     public const string StaleError = "ERR this shard group may lack changes of users and functions: "
         + "start all other groups, or remove the lost ones with RAFT.SHARDGROUP REPLACE";
 
+    public const string DivergedReason = "its users and functions have diverged from this group's since REPLACE split "
+        + "the cluster. Send RAFT.SHARDGROUP TAKEOVER HOST:PORT to the side that keeps its own, "
+        + "naming a node of the other";
+
     private const string Field = "raft-coordination";
     private const string Outdated = "TRYAGAIN the shard group's metadata has changed meanwhile";
 
     private MetadataPosition _epoch = MetadataPosition.None;
+
+    private Split _split;
+
+    // This group's id as of the last change of the slot table. A group that is alone with all slots has no table.
+    private string _ownId = "";
+
+    /// <summary>Whether a group with slots was removed, and no branch has been begun for that yet. Stored.</summary>
+    private enum Split : byte
+    {
+        None = 0,
+
+        /// <summary>This group had all acknowledged changes at the time.</summary>
+        WhileCurrent = 1,
+
+        /// <summary>This group may have lacked changes that the removed groups had acknowledged.</summary>
+        WhileStale = 2,
+    }
 
     public MetadataPosition Position => _epoch with { Version = state.SharedItems.Latest };
 
@@ -43,6 +69,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// up with all other groups since. It must not begin an epoch, which would undo those changes everywhere.
     /// </summary>
     public bool MayBeStale { get; private set; }
+
+    /// <summary>Whether this group must begin a branch before it acknowledges a change of users or functions.</summary>
+    public bool NeedsBranch => _split != Split.None;
 
     public bool IsCoordinator => _epoch.Coordinator == state.Table?.Own.Id;
 
@@ -58,6 +87,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         string group = reader.Text();
         switch (action)
         {
+            case ShardAction.Supersede when !state.IsCatchingUp && IsOrdered:
+                (_ownId, MayBeStale) = (group, false);
+                BeginBranch(reader.Position().History(includesLater: true));
+                return "";
             case ShardAction.Gossip when IsGossiping:
                 _ = reader.Number();
                 return state.SharedItems.Merge(reader.Items(), isOrdered: false);
@@ -67,7 +100,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 IsGossiping = true;
                 return "";
             case ShardAction.Sync:
-                return ApplySync(reader.Position(), reader.Position(), reader.Items());
+                return ApplySync(reader.Position(), reader.Position(), reader.Items(), isAwaited: reader.Flag());
             case ShardAction.Merge when _epoch.Owner == state.Table!.Own.Id:
                 return state.SharedItems.Merge(reader.Items(), isOrdered: true);
             case ShardAction.CaughtUp:
@@ -77,6 +110,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return StaleError;
             case ShardAction.TakeOver when _epoch.IsSameEpoch(reader.Position()):
                 BeginEpoch(group, after: reader.Number());
+                if (_split == Split.WhileStale)
+                    BranchIfSplit(); // otherwise the higher epoch would overwrite the removed groups' changes
+
                 return "";
             case ShardAction.HandOver when _epoch.Owner == state.Table!.Own.Id && state.Table.Find(group) is not null:
                 _epoch = _epoch with { Coordinator = group };
@@ -97,55 +133,88 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         MetadataPosition basis = theirs.Position!.Coordinator == theirs.Group && theirs.Position.IsSameEpoch(_epoch)
             ? theirs.Position with { Version = 0 } : theirs.Position;
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
-            .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0));
-    }
-
-    /// <summary>Called when the first other group has been added to the slot table.</summary>
-    public void OnJoined(bool servesSlots)
-    {
-        IsGossiping = context.Version < GroupVersion.OrderedMetadata;
-        state.SharedItems.RecordAll(servesSlots ? context.Now : 0);
+            .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0))
+            .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 });
     }
 
     /// <summary>Called when an operator makes this group serve slots before it has caught up.</summary>
     public void OnForcedToServe() => MayBeStale = state.HasOthers;
 
-    /// <summary>Called when the slot table changes and lists no other group.</summary>
-    /// <param name="own">This group.</param>
-    /// <param name="mayBeStale">
-    /// Whether this group may lack acknowledged changes, so that the metadata of any cluster it joins must win.
-    /// </param>
-    /// <param name="hadStableSlots">Whether the coordinator was certain to wait for this group until now.</param>
-    public void OnAlone(ShardGroup own, bool mayBeStale, bool hadStableSlots)
+    /// <summary>Called after each change of the slot table.</summary>
+    /// <param name="before">The previous table; null if this group was alone and had all slots.</param>
+    /// <param name="next">The new table.</param>
+    /// <param name="isRemote">Whether another group has made the change.</param>
+    public void OnTableChanged(ShardTable? before, ShardTable next, bool isRemote)
     {
-        mayBeStale |= _epoch.Coordinator != own.Id && (MayBeStale || !hadStableSlots);
-        (IsGossiping, MayBeStale) = (false, false);
-        if (!IsOrdered || mayBeStale)
+        _ownId = next.Own.Id;
+        if (!state.HasOthers && (!IsOrdered || next.Own.Ranges.Count == 0))
         {
-            _epoch = MetadataPosition.None;
+            // Without slots, the group gives up its history, and yields to any cluster that it joins.
+            (_epoch, _split) = (MetadataPosition.None, Split.None);
             state.SharedItems.Clear();
         }
-        else if (_epoch.Coordinator != own.Id)
+
+        if (before is { Groups.Count: > 1 } && IsOrdered)
         {
-            // The history continues, so that a removed group that returns cannot bring deleted users back.
-            BeginEpoch(own.Id, after: 0);
+            bool isStale = MayBeStale || (!isRemote && (state.IsCatchingUp || !before.Own.HasStableSlots));
+            bool splits = before.Groups.Any(group => group != before.Own && IsSplitOff(group, isStale));
+            if (splits)
+                _split = isStale || _split == Split.WhileStale ? Split.WhileStale : Split.WhileCurrent;
+
+            // A coordinator branches at once, because changes that were waiting for the removed group are now
+            // acknowledged. Other groups wait for their first change, so that an idle side can rejoin without conflict.
+            if (splits && _epoch.Owner == _ownId && !isStale)
+                BranchIfSplit();
+            else if (!state.HasOthers && _split != Split.WhileStale && _epoch.Owner != _ownId)
+                BeginEpoch(_ownId, after: 0);
         }
+
+        if (!state.HasOthers)
+        {
+            (IsGossiping, MayBeStale) = (false, false);
+        }
+        else if (before is not { Groups.Count: > 1 } && !IsOrdered)
+        {
+            IsGossiping = context.Version < GroupVersion.OrderedMetadata;
+            state.SharedItems.RecordAll(next.Own.ServesSlots ? context.Now : 0);
+        }
+
+        // A group whose slots were all migrating has been emptied in the ordinary way.
+        bool IsSplitOff(ShardGroup group, bool isStale)
+        {
+            ShardGroup? now = next.Find(next.Successors.GetValueOrDefault(group.Id, group.Id));
+            return now is not { Ranges.Count: > 0 }
+                && (group.Ranges.Any(range => range.Role != SlotRole.Migrating) || (isStale && now is null));
+        }
+    }
+
+    /// <summary>Called before this group acknowledges a change of users or functions.</summary>
+    public void BranchIfSplit()
+    {
+        if (NeedsBranch && (!state.HasOthers || _epoch.Owner == _ownId))
+            BeginBranch([]);
     }
 
     public void Save(RdbExtras extras)
     {
         if (context.Version >= GroupVersion.OrderedMetadata && (state.HasOthers || IsOrdered))
-            extras.Add(Field, new ShardWriter().Position(_epoch).Flag(IsGossiping).Flag(MayBeStale).ToArray());
+        {
+            extras.Add(Field, new ShardWriter().Position(_epoch).Flag(IsGossiping).Flag(MayBeStale)
+                .Byte((byte)_split).Text(state.Table?.Own.Id ?? _ownId).ToArray());
+        }
     }
 
     public void Restore(RdbExtras extras)
     {
-        (_epoch, IsGossiping, MayBeStale) = (MetadataPosition.None, state.HasOthers, false);
+        (_epoch, IsGossiping, MayBeStale, _split) = (MetadataPosition.None, state.HasOthers, false, Split.None);
         ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
-            (_epoch, IsGossiping, MayBeStale) = (reader.Position(), reader.Flag(), reader.Flag()));
+        {
+            (_epoch, IsGossiping, MayBeStale) = (reader.Position(), reader.Flag(), reader.Flag());
+            (_split, _ownId) = ((Split)reader.Byte(), reader.Text());
+        });
     }
 
-    private string ApplySync(MetadataPosition basis, MetadataPosition next, List<SharedItem> items)
+    private string ApplySync(MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited)
     {
         MetadataPosition own = Position;
         if (own.Includes(next))
@@ -158,16 +227,31 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         if (!next.IsAfter(own) || (isDelta ? !own.Includes(basis) : own.Lineage != next.Lineage && own != basis))
             return Outdated;
 
+        // REPLACE may have taken this group's slots only in the coordinator's table. The coordinator then acknowledges
+        // changes without this group, which therefore must not take over.
+        MayBeStale |= !isAwaited && own.Branch != next.Branch && state.Table!.Own.ServesSlots;
         (_epoch, IsGossiping) = (next, false);
         return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta);
     }
+
+    private void BeginBranch(IEnumerable<MetadataPosition> alsoSuperseded)
+    {
+        // Whoever continues the old branch waits for this group if it has stable slots, and so acknowledges nothing.
+        bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
+        MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
+        BeginEpoch(_ownId, after: 0);
+        (_epoch, _split) = (_epoch with { Branch = EntryName(_ownId), Superseded = superseded }, Split.None);
+    }
+
+    private string EntryName(string ownId) => $"{ownId}:{context.Entry.Index}";
 
     private void BeginEpoch(string ownId, long after)
     {
         // The first epoch has no coordinator until every group's items are merged: a gossiped change and an ordered
         // one could otherwise overwrite each other.
-        _epoch = new MetadataPosition(IsOrdered ? _epoch.Lineage : $"{ownId}:{context.Entry.Index}",
-            Math.Max(_epoch.Epoch, after) + 1, ownId, 0, IsOrdered ? ownId : "");
+        _epoch = IsOrdered ? _epoch with { Coordinator = ownId }
+            : MetadataPosition.None with { Lineage = EntryName(ownId), Branch = EntryName(ownId) };
+        _epoch = _epoch with { Epoch = Math.Max(_epoch.Epoch, after) + 1, Author = ownId };
         IsGossiping = false;
         state.SharedItems.Advance();
     }

@@ -33,9 +33,8 @@ internal sealed record GroupDigest(string Group)
     /// <summary>The groups that serve or import slots according to this group's slot table.</summary>
     public IReadOnlyList<string> GroupsWithSlots { get; init; } = [];
 
-    public static ShardWriter Write(ShardState state, bool hasPosition)
+    public static ShardWriter Write(ShardState state, ShardTable table, bool hasPosition)
     {
-        ShardTable table = state.Table!;
         ShardWriter writer =
             new ShardWriter().Text(table.Own.Id).Successors(table.Successors).Count(table.Groups.Count);
         foreach (ShardGroup group in table.Groups)

@@ -53,9 +53,10 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         if (reply is null || ShardGroup.Parse(reply) is not { } group)
             return failure ?? $"{address} does not reply with a shard group: {reply}";
 
-        // A group that knows no other one has no digest.
-        (reply, _) = await TryAskAsync(address, "KNOWN").ConfigureAwait(false);
-        GroupDigest digest = reply is null ? new GroupDigest(group.Id) : GroupDigest.Read(reply.Text);
+        GroupDigest digest = await TryFetchDigestAsync(address).ConfigureAwait(false) ?? new GroupDigest(group.Id);
+        if (state.Coordination.Position.HasDivergedFrom(digest.Position))
+            return Coordination.DivergedReason;
+
         if (state.Table is not { } table
             || table.Groups.FirstOrDefault(one => digest.Succeeds(one.Id, table.Successors)) is not { } old)
         {
@@ -93,6 +94,11 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         return await proposals.RunAsync(new ShardWriter(ShardAction.AssignSuccessorId).Text(old.Id).Text(successor))
             .ConfigureAwait(false);
     }
+
+    /// <summary>The digest of a node's group; null if it does not answer, or has never been linked.</summary>
+    public async Task<GroupDigest?> TryFetchDigestAsync(string address) =>
+        await TryAskAsync(address, "KNOWN").ConfigureAwait(false) is ({ } reply, _)
+            ? GroupDigest.Read(reply.Text) : null;
 
     private async Task<(RespReply? Reply, string? Failure)> TryAskAsync(string address, string subcommand)
     {

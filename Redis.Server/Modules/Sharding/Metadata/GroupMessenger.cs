@@ -156,7 +156,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         if (!IsFresh || untilCompare <= TimeSpan.Zero)
             return CallAsync(client, DigestRequest, reply => OnDigest(reply, refreshNumber));
 
-        if (_sentChanges != _state.Changes && _state.Table is { } table
+        // A messenger briefly outlives the removal of its group, which must not be sent the branch begun then.
+        if (_sentChanges != _state.Changes && _state.Table is { } table && table.Find(group) is not null
             && (SendTable(client, table) ?? (_state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table)))
                 is { } sending)
         {
@@ -183,6 +184,13 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             : reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
         if (digest.Group != group)
             return AdoptSuccessorAsync(digest);
+
+        MetadataPosition own = _state.Coordination.Position;
+        if (own.HasDivergedFrom(digest.Position) && !own.HasDivergedFrom(Digest?.Position))
+        {
+            logger.LogWarning(
+                "Cannot send metadata to shard group {Group}: {Reason}", group, Coordination.DivergedReason);
+        }
 
         (Digest, Failure, _loggedFailure) = (digest, "", "");
         (_refreshesDone, _comparedAt, _sentChanges) = (refreshNumber, Platform.TickCount, -1);
@@ -232,12 +240,16 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         if (Digest!.Position is not { } theirs || !own.IsAfter(theirs))
             return null;
 
+        // Only the coordinator admits a group to its branch, because it must wait for every group that is on it.
+        if (theirs.Branch != own.Branch && !Digest.IsRestored && own.Owner != table.Own.Id)
+            return null;
+
         // The items of a joining group are merged into this group's before its metadata is overwritten. Two kinds of
         // group are not merged, because their items are outdated: a restored group, and a former member that ran
         // release 0.2.0, which could bring back deleted users that have no tombstone.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
-            if (own.Owner != table.Own.Id || (!table.Own.ServesSlots && table.Assigned > 0))
+            if (!table.Own.ServesSlots && table.Assigned > 0)
                 return null;
 
             if (_mergedPosition != theirs && (Digest.ServesSlots || !Digest.IsGossiping))

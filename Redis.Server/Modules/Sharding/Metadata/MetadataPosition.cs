@@ -1,16 +1,27 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>A point in the history of the cluster's users, functions and scripts.</summary>
-/// <param name="Lineage">Identifies the history: the entry that began its first epoch. Empty before that.</param>
+/// <summary>A point in the history of the metadata: the users, functions and scripts that all groups share.</summary>
+/// <param name="Lineage">
+/// Identifies the history by the log entry that began its first epoch; empty before that. Clusters that were formed
+/// independently have different lineages.
+/// </param>
+/// <param name="Branch">
+/// Identifies the branch of the history by the log entry that began the branch. A coordinator begins a branch when it
+/// stops waiting for a group that may still serve slots, because that group may continue the history too.
+/// </param>
 /// <param name="Epoch">Increases whenever a group takes a vacant coordinator role, like a Raft term.</param>
 /// <param name="Author">The group that began the epoch. It breaks the tie between concurrent takeovers.</param>
 /// <param name="Version">
 /// Increases with every change. Before the first epoch it counts this group's own changes.
 /// </param>
 /// <param name="Coordinator">The group that orders changes; empty until all groups have joined the first epoch.</param>
-internal sealed record MetadataPosition(string Lineage, long Epoch, string Author, long Version, string Coordinator)
+internal sealed record MetadataPosition(
+    string Lineage, string Branch, long Epoch, string Author, long Version, string Coordinator)
 {
-    public static MetadataPosition None { get; } = new("", 0, "", 0, "");
+    public static MetadataPosition None { get; } = new("", "", 0, "", 0, "");
+
+    /// <summary>For each earlier branch, the last of its positions that this branch may overwrite.</summary>
+    public IReadOnlyList<MetadataPosition> Superseded { get; init; } = [];
 
     /// <summary>Whether an epoch has begun.</summary>
     public bool IsOrdered => Epoch > 0;
@@ -18,12 +29,30 @@ internal sealed record MetadataPosition(string Lineage, long Epoch, string Autho
     /// <summary>The coordinator, or the group that is about to become it.</summary>
     public string Owner => Coordinator.Length > 0 ? Coordinator : Author;
 
-    public bool IsSameEpoch(MetadataPosition other) => Epoch == other.Epoch && Author == other.Author;
+    public bool IsSameEpoch(MetadataPosition other) =>
+        Branch == other.Branch && Epoch == other.Epoch && Author == other.Author;
 
     /// <summary>Whether a group at this position has every change up to the other one.</summary>
     public bool Includes(MetadataPosition other) => IsSameEpoch(other) && Version >= other.Version;
 
-    /// <summary>Whether this position supersedes the other one.</summary>
-    public bool IsAfter(MetadataPosition other) => IsOrdered && (IsSameEpoch(other) ? Version > other.Version
-        : Epoch != other.Epoch ? Epoch > other.Epoch : string.CompareOrdinal(Author, other.Author) > 0);
+    /// <summary>Whether a group at this position may overwrite the metadata of a group at the other one.</summary>
+    public bool IsAfter(MetadataPosition other) => IsOnOtherBranch(other)
+        ? Superseded.Any(last => last.Branch == other.Branch && !other.IsAfter(last))
+        : IsOrdered && (IsSameEpoch(other) ? Version > other.Version
+            : Epoch != other.Epoch ? Epoch > other.Epoch : string.CompareOrdinal(Author, other.Author) > 0);
+
+    /// <summary>Whether each position may have acknowledged changes that the other one lacks.</summary>
+    public bool HasDivergedFrom(MetadataPosition? other) =>
+        other is not null && IsOnOtherBranch(other) && !IsAfter(other) && !other.IsAfter(this);
+
+    /// <summary>The <see cref="Superseded"/> list of a new branch that replaces this one.</summary>
+    /// <param name="includesLater">Whether it also replaces the positions of this branch after this one.</param>
+    public IEnumerable<MetadataPosition> History(bool includesLater) =>
+        Superseded.Append(this with { Epoch = includesLater ? long.MaxValue : Epoch, Superseded = [] });
+
+    public bool Equals(MetadataPosition? other) => other is not null && IsSameEpoch(other) && Version == other.Version;
+
+    public override int GetHashCode() => HashCode.Combine(Branch, Epoch, Version);
+
+    private bool IsOnOtherBranch(MetadataPosition other) => Lineage == other.Lineage && Branch != other.Branch;
 }

@@ -18,7 +18,7 @@ internal sealed class MetadataService : IDisposable
     private volatile GroupMessenger[] _messengers = [];
     private volatile bool _isStopped;
     private Task _proposal = Task.CompletedTask;
-    private (Fence, bool MayBeStale) _staleness;
+    private (Fence, bool MayBeStale, bool IsCoordinator) _status;
 
     public MetadataService(ClientServices services, ILogger logger)
     {
@@ -58,10 +58,10 @@ internal sealed class MetadataService : IDisposable
         UpdateMessengers();
         _state.Messages.Trim(_services.Host.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
-        if (_staleness != (_state.Fence, Coordination.MayBeStale))
+        if (_status != (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator))
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
-        _staleness = (_state.Fence, Coordination.MayBeStale);
+        _status = (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator);
         if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
             _proposal = _services.Sharding.Proposals.RunAsync(entry, _ => _services.Host.ApplyLoop.Post(Reconcile));
     }
@@ -95,19 +95,23 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>Waits until all groups have reached a position. Returns null, or the groups that have not.</summary>
-    public Task<string?> WaitForAllAsync(MetadataPosition position) => WaitAsync(Timeout, () =>
+    public Task<string?> WaitForAllAsync(MetadataPosition position)
     {
-        if (!_services.Host.Consensus.IsUpToDateLeader)
-            return "the others (the leader has changed)";
+        bool neededBranch = Coordination.NeedsBranch;
+        return WaitAsync(Timeout, () =>
+        {
+            if (!_services.Host.Consensus.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
+                return "the others (the leader or the groups have changed)";
 
-        // A gossiped change of a group that serves slots is merged into the first epoch, so wait for the current
-        // position in that epoch instead.
-        if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
-            position = Coordination.Position;
+            // A gossiped change of a group that serves slots is merged into the first epoch, so wait for the current
+            // position in that epoch instead.
+            if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
+                position = Coordination.Position;
 
-        return Describe(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
-            ?? DescribeNewOwners(position);
-    });
+            return Describe(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
+                ?? DescribeNewOwners(position);
+        });
+    }
 
     /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Thread-safe.</summary>
     public async Task<GroupDigest[]> FetchDigestsAsync()
@@ -196,10 +200,10 @@ internal sealed class MetadataService : IDisposable
 
         static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
 
-        // A group from another lineage is no candidate, because it lacks this cluster's metadata history.
+        // A group on another branch is no candidate, because it lacks this group's metadata history.
         ShardGroup? Candidate() => table.Groups
             .Where(group => !own.IsOrdered || !_messengers.Any(
-                peer => peer.Group == group.Id && peer.Digest?.Position?.Lineage != own.Lineage))
+                peer => peer.Group == group.Id && peer.Digest?.Position?.Branch != own.Branch))
             .OrderBy(group => !group.HasStableSlots)
             .ThenBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing)
                 .Min(range => (int?)range.First) ?? KeySlot.Count)
@@ -219,6 +223,7 @@ internal sealed class MetadataService : IDisposable
     {
         return _messengers.All(peer => peer.Digest is { } theirs
             ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
+                && !Coordination.Position.HasDivergedFrom(theirs.Position)
                 && !_state.SharedItems.IsBehind(theirs) && !HasLaterTable(theirs, table)
             : peer.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, peer.Group)));
 
@@ -231,8 +236,8 @@ internal sealed class MetadataService : IDisposable
         !_services.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
 
     /// <summary>
-    /// Lists the groups that have not reached a position, and have slots according to a later table than this group's;
-    /// null if there is none. They may have got their first slots under the previous coordinator.
+    /// Lists the groups that have not reached a position, and have slots according to another group; null if there is
+    /// none. They may have got their first slots under the previous coordinator, or were removed only from this table.
     /// </summary>
     private string? DescribeNewOwners(MetadataPosition position)
     {
@@ -240,11 +245,11 @@ internal sealed class MetadataService : IDisposable
             return null;
 
         IEnumerable<string> groups =
-            from digest in _messengers.Select(peer => peer.Digest).OfType<GroupDigest>()
-            from id in digest.GroupsWithSlots
+            from source in _messengers
+            from id in source.Digest?.GroupsWithSlots ?? []
             where id.Length > 0 && id != table.Own.Id
                 && !_messengers.Any(peer => peer.Group == id && peer.HasReached(position))
-                && HasLaterTable(digest, table)
+                && (HasLaterTable(source.Digest!, table) || (!source.IsExempt && table.Find(id) is null))
             select $"{id} (it has slots according to another group)";
         return string.Join(", ", groups.Distinct()) is { Length: > 0 } list ? list : null;
     }
@@ -300,6 +305,7 @@ internal sealed class MetadataService : IDisposable
 
         string ReasonOf(GroupMessenger peer) => peer.Failure.Length > 0 ? peer.Failure
             : peer.Digest is { Position: null } && Coordination.IsOrdered ? "it must be upgraded"
+            : Coordination.Position.HasDivergedFrom(peer.Digest?.Position) ? Coordination.DivergedReason
             : "it does not answer";
     }
 

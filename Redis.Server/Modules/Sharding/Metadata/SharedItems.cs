@@ -42,12 +42,22 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public void OnItemChanged(SharedItemKind kind, string name)
     {
         string key = KeyOf(kind, name);
-        if (Coordination.IsOrdered ? Coordination.AcceptsChanges
+        if (kind != SharedItemKind.Script)
+            Coordination.BranchIfSplit();
+
+        // A script alone does not justify a branch, and without one a group that was split off must not add versions.
+        if (Coordination.IsOrdered ? Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch)
             : state.HasOthers && Coordination.IsGossiping
                 && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
         {
             Record(key, context.Now, repeats: Coordination.IsOrdered ? (state.Table?.Groups.Count ?? 1) - 1 : 0);
         }
+    }
+
+    public void OnChangeRepeated()
+    {
+        state.Guard.HasChangedMetadata = state.HasOthers;
+        Coordination.BranchIfSplit();
     }
 
     /// <summary>
@@ -66,6 +76,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// </summary>
     public void OnBackupRestored()
     {
+        Coordination.BranchIfSplit();
         if (state.Table is not null || Coordination.IsOrdered)
             RecordAll(context.Now);
 

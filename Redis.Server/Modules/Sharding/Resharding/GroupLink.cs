@@ -96,6 +96,12 @@ internal sealed class GroupLink : IDisposable
             }
         }
 
+        foreach (GroupLink group in found)
+        {
+            if (found.Find(one => group.Digest().Position?.HasDivergedFrom(one.Digest().Position) == true) is { } split)
+                throw new IOException($"{group.Name} cannot be linked to {split.Name}: {Coordination.DivergedReason}");
+        }
+
         void Add(GroupLink group)
         {
             if (found.Exists(one => one.Group.Id == group.Group.Id))

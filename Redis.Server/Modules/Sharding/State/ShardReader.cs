@@ -68,7 +68,10 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 
     public bool Flag() => Byte() != 0;
 
-    public MetadataPosition Position() => new(Text(), Number(), Text(), Number(), Text());
+    public MetadataPosition Position() => PositionAlone() with
+    {
+        Superseded = List(static (ref ShardReader r) => r.PositionAlone()),
+    };
 
     public List<SharedItem> Items() => List(static (ref ShardReader r) =>
         new SharedItem((SharedItemKind)r.Byte(), r.Text(), r.Number(), r.Flag() ? r.Bytes().ToArray() : null));
@@ -105,6 +108,8 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         Versions(versions);
         return ShardTable.Restore(ownId, groups, versions, Successors());
     }
+
+    private MetadataPosition PositionAlone() => new(Text(), Text(), Number(), Text(), Number(), Text());
 
     private List<T> List<T>(ShardReading<T> read)
     {

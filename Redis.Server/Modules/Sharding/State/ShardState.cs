@@ -130,7 +130,7 @@ internal sealed class ShardState : ISnapshotPart
             _ when !Enum.IsDefined(action) =>
                 throw new InvalidDataException(
                     $"A sharding entry of unknown kind {(byte)action}: a newer version wrote it."),
-            _ when !HasOthers => AloneError,
+            not ShardAction.Supersede when !HasOthers => AloneError,
             ShardAction.Published => Messages.Apply(ref reader),
             _ => Coordination.Apply(action, ref reader),
         };
@@ -189,8 +189,9 @@ internal sealed class ShardState : ISnapshotPart
         Moving.RetainMigrating(table);
     }
 
-    private static ShardTable WithAllSlots(string ownId) =>
-        ShardTable.ForSingleGroup(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
+    /// <summary>The slot table, or its equivalent while this group is alone and has all slots. Thread-safe.</summary>
+    public ShardTable TableOrAllSlots(string ownId) =>
+        _table ?? ShardTable.ForSingleGroup(ownId, [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)]);
 
     /// <summary>
     /// Loads the migrating keys and the id of each slot's latest import from an RDB file, and returns the other values
@@ -222,7 +223,7 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     private string Add(string ownId, ShardGroup group) =>
-        (_table ?? WithAllSlots(ownId)).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
+        TableOrAllSlots(ownId).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
 
     /// <summary>
     /// Replaces the slot table. An operator's REPLACE is forced, and clears <see cref="Fence"/>. The reshard tool's
@@ -239,7 +240,7 @@ internal sealed class ShardState : ISnapshotPart
         if (!SupportsSlotVersions)
             return SetTable(given);
 
-        ShardTable known = _table ?? WithAllSlots(given.Own.Id);
+        ShardTable known = TableOrAllSlots(given.Own.Id);
         long latest = Math.Max(known.HighestSlotVersion, reader.IsAtEnd ? 0 : reader.Number());
         long version = Coordination.IsGossiping
             ? VersionStamp.FromClock(latest, _context.Now, known.Own.Id) : VersionStamp.Next(latest, known.Own.Id);
@@ -336,16 +337,9 @@ internal sealed class ShardState : ISnapshotPart
         Install(next.IsSingleGroupWithAllSlots ? null : next);
         Moving.RetainMigrating(next);
         _imports.RetainImporting(next);
-        if (HasOthers && before is not { Groups.Count: > 1 })
-        {
-            Coordination.OnJoined(next.Own.ServesSlots);
-        }
-        else if (!HasOthers)
-        {
+        Coordination.OnTableChanged(before, next, isRemote);
+        if (!HasOthers)
             Messages.Clear();
-            Coordination.OnAlone(next.Own, mayBeStale: IsCatchingUp || next.Own.Ranges.Count == 0,
-                hadStableSlots: before?.Own.HasStableSlots != false);
-        }
 
         // These fences end with the migration that has caused them.
         if ((Fence == Fence.Joining && (!HasOthers || next.Own.Ranges.Count == 0))

@@ -73,6 +73,9 @@ internal enum ShardAction : byte
 
     /// <summary>Clears <see cref="Coordination.MayBeStale"/>.</summary>
     CaughtUp = 21,
+
+    /// <summary>Begins a branch of the metadata history that replaces a diverged one.</summary>
+    Supersede = 22,
 }
 
 /// <summary>
@@ -133,8 +136,7 @@ internal sealed class ShardWriter
 
     public ShardWriter Flag(bool value) => Byte(value ? (byte)1 : (byte)0);
 
-    public ShardWriter Position(MetadataPosition value) =>
-        Text(value.Lineage).Number(value.Epoch).Text(value.Author).Number(value.Version).Text(value.Coordinator);
+    public ShardWriter Position(MetadataPosition value) => PositionAlone(value).List(value.Superseded, PositionAlone);
 
     public ShardWriter Items(IReadOnlyCollection<SharedItem> items) => List(items, item =>
     {
@@ -175,6 +177,9 @@ internal sealed class ShardWriter
 
     public ShardWriter Table(ShardTable table) =>
         Text(table.Own.Id).Groups(table.Groups).Versions(table).Successors(table.Successors);
+
+    private ShardWriter PositionAlone(MetadataPosition value) => Text(value.Lineage).Text(value.Branch)
+        .Number(value.Epoch).Text(value.Author).Number(value.Version).Text(value.Coordinator);
 
     private ShardWriter List<T>(IReadOnlyCollection<T> items, Func<T, ShardWriter> write) =>
         items.Aggregate(Count(items.Count), (_, item) => write(item));

@@ -52,7 +52,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public byte[] LastRefusal { get; private set; } = [];
 
     /// <summary>Whether the last request was admitted to change users, functions or scripts for all groups.</summary>
-    public bool HasChangedMetadata { get; private set; }
+    public bool HasChangedMetadata { get; set; }
 
     private ShardTable Table => state.Table!;
 
@@ -61,8 +61,6 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         LastRefusal = [];
         HasChangedMetadata = false;
     }
-
-    public void OnMetadataChangeRepeated() => HasChangedMetadata = true;
 
     public bool Admits(Command command, CommandArgs args)
     {
