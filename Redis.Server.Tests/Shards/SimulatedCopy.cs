@@ -51,7 +51,7 @@ internal sealed class SimulatedCopy : IDisposable
         Import(_request);
         _request = null;
         // Until the key is locked there may be more.
-        _isReady = _copy.HasReturnedAllChunks && _copy.PendingCommandCount == 0;
+        _isReady = _copy.IsCaughtUp;
         return true;
     }
 

@@ -21,30 +21,34 @@ internal static class GroupLinking
         {
             using LeaderLink leader = new(access, group.Addresses);
             foreach (MappedGroup other in groups.Where(other => other.Id != group.Id))
-                Link(leader, other);
+            {
+                if (!IsLinked() && Link(leader, other.Addresses[0], IsLinked) is { } error)
+                    throw new NodeRefusalException(leader.Address, error);
+
+                bool IsLinked() => leader.Call("CLUSTER", "NODES").Text.Contains(other.Id, StringComparison.Ordinal);
+            }
         }
     }
 
     /// <summary>
-    /// Links the leader's group to another group. LINK can fail for two harmless reasons. If the other group has
-    /// created the link meanwhile, that counts as success. If the other group is electing a leader (CLUSTERDOWN), LINK
-    /// is retried.
+    /// Links the leader's group to the group at an address, and returns null or the error reply. LINK fails if the
+    /// other group has created the link meanwhile, which counts as success. It also fails while that group elects a
+    /// leader, and is then retried.
     /// </summary>
-    private static void Link(LeaderLink leader, MappedGroup other)
+    public static string? Link(LeaderLink leader, string address, Func<bool> isLinked)
     {
         long start = Stopwatch.GetTimestamp();
-        while (!IsLinked() && leader.Call("RAFT.SHARDGROUP", "LINK", other.Addresses[0]) is { IsError: true } error
-            && !IsLinked())
+        while (leader.Call("RAFT.SHARDGROUP", "LINK", address) is { IsError: true } error && !isLinked())
         {
             if (!error.Text.Contains("CLUSTERDOWN", StringComparison.Ordinal)
                 || Stopwatch.GetElapsedTime(start) > LinkTimeout)
             {
-                throw new NodeRefusalException(leader.Address, error.Text);
+                return error.Text;
             }
 
             Thread.Sleep(RetryInterval);
         }
 
-        bool IsLinked() => leader.Call("CLUSTER", "NODES").Text.Contains(other.Id, StringComparison.Ordinal);
+        return null;
     }
 }

@@ -23,8 +23,8 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         Clocks = new GroupClocks(() => host.NextEntryTime, services.Options.Raft, services.Logger);
         Migration = new KeyMigration(host.ApplyLoop, host.NodeClient, Proposals, State, services.Databases[0], Clocks,
             services.Options, services.Logger);
-        _proxy = new GroupProxy(new ProxyDialer(host.Dial, logger), host.Self.ForPeers, services.Options, State,
-            host.ApplyLoop, host.ProxyCounters, logger);
+        _proxy = new GroupProxy(host.Dial, host.Self.ForPeers, services.Options, State, host.ApplyLoop,
+            host.ProxyCounters, logger);
         Finder = new GroupFinder(host.NodeClient, services.Options.Raft, State, Proposals);
         Metadata = new MetadataService(services, logger);
         _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.ApplyLoop,

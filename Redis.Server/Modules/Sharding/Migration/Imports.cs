@@ -78,9 +78,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
     {
         writer.Count(_latest.Count);
         foreach ((int slot, ImportNumber number) in _latest)
-        {
             writer.Count(slot).Import(number);
-        }
     }
 
     public void Read(ref ShardReader reader)

@@ -172,19 +172,15 @@ internal sealed class KeyMigration(
 
         try
         {
-            byte[] chunk = [];
-            bool isReady = false;
-            bool isBroken = false;
-            for (int part = 1; !isReady; part++)
+            bool isCaughtUp = false;
+            for (int number = 1; !isCaughtUp; number++)
             {
-                await applyLoop.RunAsync(() =>
-                    (chunk, isBroken, isReady) =
-                        (copy.Next(), copy.IsBroken, copy.HasReturnedAllChunks && copy.PendingCommandCount == 0))
-                            .ConfigureAwait(false);
+                (byte[] chunk, bool isBroken, isCaughtUp) = await applyLoop
+                    .RunAsync(() => (copy.Next(), copy.IsBroken, copy.IsCaughtUp)).ConfigureAwait(false);
                 if (isBroken)
                     return null;
 
-                byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(entryId, part), key, chunk);
+                byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(entryId, number), key, chunk);
                 ImportOutcome outcome = await link.SendAsync(target, request, options.Raft.ResponseTimeout)
                     .ConfigureAwait(false);
                 if (!outcome.IsImported)
@@ -276,9 +272,7 @@ internal sealed class KeyMigration(
                 ? ImportOutcome.Refused("ERR failed to submit RAFT.IMPORT command, try again")
             : await SendAsync(link, target, request).ConfigureAwait(false);
         if (outcome.IsImported && InjectedFailure == MigrationFailure.Unlock)
-        {
             outcome = new ImportOutcome(false, IsInDoubt: true, UnlockError);
-        }
 
         ShardWriter end = outcome.IsImported
             ? new ShardWriter(ShardAction.Moved).Entry(entryId).Keys(keys)

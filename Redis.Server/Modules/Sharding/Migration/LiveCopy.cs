@@ -34,8 +34,8 @@ internal sealed class LiveCopy : IDisposable
     /// <summary>Whether all chunks of the original value have been returned.</summary>
     public bool HasReturnedAllChunks { get; private set; }
 
-    /// <summary>The number of queued write commands that <see cref="Next"/> has not returned yet.</summary>
-    public int PendingCommandCount => _changes.Count;
+    /// <summary>Whether <see cref="Next"/> has returned all chunks, and all write commands so far.</summary>
+    public bool IsCaughtUp => HasReturnedAllChunks && _changes.Count == 0;
 
     /// <summary>Begins with the current value. Returns null if it cannot be split into chunks.</summary>
     public static LiveCopy? TryBegin(CommandContext context, byte[] key)

@@ -19,8 +19,6 @@ internal sealed class MovingKeys
         public bool IsInDoubt;
     }
 
-    public int Count => _keys.Count;
-
     /// <summary>The number of locked keys.</summary>
     public int Locked { get; private set; }
 

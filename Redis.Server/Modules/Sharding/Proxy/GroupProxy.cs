@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
@@ -7,7 +8,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// Relays clients' requests to the leaders of other groups, over one connection for each group. Thread-safe.
 /// </summary>
-internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity, ServerOptions options,
+internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identity, ServerOptions options,
     ShardState shards, IApplyLoop applyLoop, ProxyCounters counters, ILogger logger) : IDisposable
 {
     // Clients are not read from while more bytes than this wait to be sent to a group.
@@ -17,6 +18,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     private readonly Dictionary<string, GroupRoute> _routes = [];
     private readonly List<ProxyCandidate> _candidates = [];
     private volatile ProxyLink[] _links = [];
+    private string _lastDialFailure = "";
 
     /// <summary>Whether requests are routed to the groups that own their keys.</summary>
     public bool IsEnabled => shards.Table is not null && options.Raft.FollowerProxy;
@@ -26,7 +28,9 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
     {
         lock (_lock)
         {
-            GroupRoute route = RouteTo(group.Id);
+            if (!_routes.TryGetValue(group.Id, out GroupRoute? route))
+                _routes.Add(group.Id, route = NewRoute(group.Id));
+
             if (address is not null)
                 route.RedirectTo(address);
 
@@ -126,7 +130,7 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
         string? address = SlotRefusal.AddressIn(refusal);
         if (address is null)
             Skip(link);
-        else if (shards.Table?.GroupAt(link.Leader.Address) is { } group && shards.Table.GroupAt(address) == group)
+        else if (shards.Table?.GroupAt(link.Address) is { } group && shards.Table.GroupAt(address) == group)
             _ = LinkTo(group, address);
     }
 
@@ -151,21 +155,38 @@ internal sealed class GroupProxy(ProxyDialer dialer, Func<PeerIdentity> identity
             _links = [.. _links.Where(one => one != link)];
     }
 
-    private GroupRoute RouteTo(string groupId)
-    {
-        if (!_routes.TryGetValue(groupId, out GroupRoute? route))
-            _routes.Add(groupId, route = new GroupRoute(address => Open(groupId, address), options.Raft));
-
-        return route;
-    }
+    private GroupRoute NewRoute(string groupId) => new(address => Open(groupId, address), options.Raft);
 
     private ProxyLink Open(string groupId, string address)
     {
-        Raft.Core.Member leader = new(PeerHandshake.OtherGroup, IsVoter: true, address);
-        Task<Transport> dialing = dialer.DialAsync(
-            () => identity() with { ClusterId = groupId, NodeId = PeerHandshake.OtherGroup }, leader);
-        ProxyLink link = new(leader, dialing, applyLoop, counters, this, logger);
+        ProxyLink link = new(address, DialAsync(groupId, address), applyLoop, counters, this, logger);
         _links = [.. _links, link];
         return link;
+    }
+
+    /// <exception cref="IOException">The node is unreachable, or refuses the handshake.</exception>
+    private async Task<Transport> DialAsync(string groupId, string address)
+    {
+        await Platform.Yield(); // leave the caller's lock
+        try
+        {
+            PeerConnection connection = await PeerHandshake.ConnectAsync(dial, address,
+                () => identity() with { ClusterId = groupId, NodeId = PeerHandshake.OtherGroup },
+                PeerHandshake.OtherGroup, PeerPurpose.Proxy, CancellationToken.None).ConfigureAwait(false);
+            _lastDialFailure = "";
+            return connection.Transport;
+        }
+        catch (Exception exception) when (exception is IOException or SocketException or OperationCanceledException
+            or ObjectDisposedException)
+        {
+            if (_lastDialFailure != exception.Message)
+            {
+                _lastDialFailure = exception.Message; // log each reason once, not for every request
+                logger.LogWarning("Cannot forward requests to the leader at {Address}: {Reason}",
+                    address, exception.Message);
+            }
+
+            throw new IOException(exception.Message, exception);
+        }
     }
 }

@@ -26,7 +26,7 @@ internal sealed class GroupRoute(Func<string, ProxyLink> open, RaftSection optio
     /// <summary>Switches to the address that a redirect has named.</summary>
     public void RedirectTo(string address)
     {
-        if (_link is null || !HostPort.AreSame(_link.Leader.Address, address))
+        if (_link is null || !HostPort.AreSame(_link.Address, address))
         {
             RetireLink();
             _redirectedTo = address;

@@ -65,20 +65,18 @@ internal static class ProxyCodec
 
     /// <summary>Writes consecutive requests of one session, with the client's RESP version and user.</summary>
     public static void WriteRequests(SendQueue queue, long session, int protocolVersion, string user,
-        ReadOnlySpan<ProxiedRequest> requests)
+        List<ProxiedRequest> requests)
     {
-        int userLength = Encoding.UTF8.GetByteCount(user);
-        int length = checked(HeaderSize + 8 + 1 + 4 + userLength + 4);
-        foreach (ref readonly ProxiedRequest request in requests)
+        byte[] name = Encoding.UTF8.GetBytes(user);
+        int length = checked(HeaderSize + 8 + 1 + 4 + name.Length + 4);
+        foreach (ProxiedRequest request in requests)
             length = checked(length + RequestHeaderSize + request.Bytes.Length);
 
-        Requests frame = new(session, (byte)protocolVersion, user, userLength, requests);
-        queue.Append(length, frame, static (span, in f) =>
+        queue.Append(length, (session, protocolVersion, name, requests), static (span, in f) =>
         {
-            PayloadWriter writer = Begin(span, ProxyFrame.Requests, span.Length).Put(f.Session).Put(f.ProtocolVersion)
-                .Put(f.UserLength)
-                .Put(Encoding.UTF8.GetBytes(f.User)).Put(f.Items.Length);
-            foreach (ref readonly ProxiedRequest request in f.Items)
+            PayloadWriter writer = Begin(span, ProxyFrame.Requests, span.Length).Put(f.session)
+                .Put((byte)f.protocolVersion).Put(f.name.Length).Put(f.name).Put(f.requests.Count);
+            foreach (ProxiedRequest request in f.requests)
                 writer = writer.Put((byte)request.Traits).Put(request.Bytes.Length).Put(request.Bytes.Span);
 
             writer.End();
@@ -165,14 +163,4 @@ internal static class ProxyCodec
 
     private static PayloadWriter Begin(Span<byte> span, ProxyFrame kind, int frameLength) =>
         new PayloadWriter(span).Put(frameLength - 4).Put((byte)kind);
-
-    private readonly ref struct Requests(long session, byte protocolVersion, string user, int userLength,
-        ReadOnlySpan<ProxiedRequest> items)
-    {
-        public readonly long Session = session;
-        public readonly byte ProtocolVersion = protocolVersion;
-        public readonly string User = user;
-        public readonly int UserLength = userLength;
-        public readonly ReadOnlySpan<ProxiedRequest> Items = items;
-    }
 }

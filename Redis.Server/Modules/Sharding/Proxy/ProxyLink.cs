@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
@@ -30,19 +29,19 @@ internal sealed class ProxyLink : IPeerReceiver
     private bool _isBroken;
     private long _closeAt = long.MaxValue;
 
-    public ProxyLink(Raft.Core.Member leader, Task<Transport> dialled, IApplyLoop applyLoop, ProxyCounters counters,
+    public ProxyLink(string address, Task<Transport> dialled, IApplyLoop applyLoop, ProxyCounters counters,
         GroupProxy owner, ILogger logger)
     {
-        Leader = leader;
+        Address = address;
         _applyLoop = applyLoop;
         _counters = counters;
         _owner = owner;
         _transport = new PendingConnection(dialled);
         _output = new SendQueue(_transport, _ => _transport.Close());
-        _ = _transport.ReceiveFramesAsync(leader.Id, this, logger);
+        _ = _transport.ReceiveFramesAsync(PeerHandshake.OtherGroup, this, logger);
     }
 
-    public Raft.Core.Member Leader { get; }
+    public string Address { get; }
 
     public bool IsBroken => Volatile.Read(ref _isBroken);
 
@@ -93,8 +92,7 @@ internal sealed class ProxyLink : IPeerReceiver
                 if (stream.Client.Login is { } login && session.HasNewLogin(login))
                     ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
 
-                ProxyCodec.WriteRequests(_output, session.Id, stream.ProtocolVersion, stream.Client.UserName,
-                    CollectionsMarshal.AsSpan(_sending));
+                ProxyCodec.WriteRequests(_output, session.Id, stream.ProtocolVersion, stream.Client.UserName, _sending);
             }
         }
     }
@@ -141,8 +139,7 @@ internal sealed class ProxyLink : IPeerReceiver
             foreach (ProxySession session in late)
             {
                 FailAll(session, NoReply);
-                ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End);
-                Forget(session);
+                EndSession(session);
             }
 
             bool isRetired = _closeAt != long.MaxValue;
@@ -255,18 +252,14 @@ internal sealed class ProxyLink : IPeerReceiver
             return;
 
         if (session.IsRefused)
-        {
-            ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
-            Forget(session);
-        }
+            EndSession(session);
         else if (!_byClient.ContainsKey(session.Stream))
-        {
             _byId.Remove(session.Id);
-        }
     }
 
-    private void Forget(ProxySession session)
+    private void EndSession(ProxySession session)
     {
+        ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
         _byId.Remove(session.Id);
         if (_byClient.TryGetValue(session.Stream, out ProxySession? current) && current == session)
             _byClient.Remove(session.Stream);

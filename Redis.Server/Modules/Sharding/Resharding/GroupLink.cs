@@ -16,16 +16,12 @@ internal sealed class GroupLink : IDisposable
     private readonly LeaderLink _leader;
     private GroupDigest? _digest;
 
-    /// <summary>Connects through one of the group's nodes.</summary>
-    /// <exception cref="IOException">No leader is found there.</exception>
-    public GroupLink(NodeAccess access, string address)
-        : this(access, new ShardGroup("", [], [new ShardNode("", address)]), mayBeGone: false)
-    {
-    }
+    // The revision of the group's slots. RAFT.SHARDGROUP REPLACEIF succeeds only if it is given this revision.
+    private long _revision;
 
     /// <summary>
-    /// Connects to a group that another group has listed. If <paramref name="mayBeGone"/> is set and the group does not
-    /// answer, the link keeps the listed description and sets <see cref="IsGone"/>.
+    /// Connects through one of the nodes in <paramref name="known"/>. If <paramref name="mayBeGone"/> is set and the
+    /// group does not answer, the link keeps that description and sets <see cref="IsGone"/>.
     /// </summary>
     private GroupLink(NodeAccess access, ShardGroup known, bool mayBeGone)
     {
@@ -57,11 +53,6 @@ internal sealed class GroupLink : IDisposable
 
     public ShardGroup Group { get; private set; }
 
-    /// <summary>
-    /// The revision of the group's slots. RAFT.SHARDGROUP REPLACEIF succeeds only if it is given this revision.
-    /// </summary>
-    public long Revision { get; private set; }
-
     /// <summary>The group's name in messages.</summary>
     public string Name => $"{Group.Id[..8]} ({Group.Address})";
 
@@ -79,7 +70,7 @@ internal sealed class GroupLink : IDisposable
         foreach (string address in addresses)
         {
             if (!found.Exists(one => one.Matches(address)))
-                Add(new GroupLink(access, address));
+                Add(new GroupLink(access, new ShardGroup("", [], [new ShardNode("", address)]), mayBeGone: false));
         }
 
         for (int i = 0; i < found.Count; i++)
@@ -128,7 +119,7 @@ internal sealed class GroupLink : IDisposable
                     ? " (set raft.sharding to yes on all nodes)" : ""));
         }
 
-        Revision = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
+        _revision = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
         HighestSlotVersion = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
         IsRestored = reply.Items is [_, _, _, { Text: "1" }, ..];
         Group = ShardGroup.Parse(reply.Items[1])
@@ -151,7 +142,7 @@ internal sealed class GroupLink : IDisposable
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            string revision = HighestSlotVersion == 0 ? $"{Revision}" : $"{Revision}/{after}";
+            string revision = HighestSlotVersion == 0 ? $"{_revision}" : $"{_revision}/{after}";
             RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]);
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
@@ -184,26 +175,12 @@ internal sealed class GroupLink : IDisposable
     private GroupDigest Digest() => _digest ??= !IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply
         ? GroupDigest.Read(reply.Text) : new GroupDigest(Group.Id);
 
-    /// <summary>
-    /// Links this group to another. Retries while the other group elects a leader, and also succeeds if the two groups
-    /// have become linked in the meantime.
-    /// </summary>
     private void LinkTo(GroupLink other)
     {
-        long start = Stopwatch.GetTimestamp();
-        while (Call("RAFT.SHARDGROUP", "LINK", other.Group.Address!) is { IsError: true } refusal)
-        {
-            if (Others().Any(known => known.Id == other.Group.Id))
-                return;
+        if (GroupLinking.Link(_leader, other.Group.Address!, IsLinked) is { } error)
+            throw new IOException($"{Name} answers: {error}");
 
-            if (!refusal.Text.Contains("CLUSTERDOWN", StringComparison.Ordinal)
-                || Stopwatch.GetElapsedTime(start) > LeaderTimeout)
-            {
-                throw new IOException($"{Name} answers: {refusal.Text}");
-            }
-
-            Thread.Sleep(RetryDelay);
-        }
+        bool IsLinked() => Others().Any(known => known.Id == other.Group.Id);
     }
 
     /// <summary>The other groups in its table, with the slots that they serve.</summary>

@@ -102,10 +102,10 @@ internal sealed class Reshard
         {
             _output.WriteLine($"{unfinished.Slots.Count} slots were migrating from {Name(unfinished.From)} to "
                 + $"{Name(unfinished.To)}{(_arguments.Reverts ? ": they go back" : "")}");
-            if (_arguments.IsDryRun)
-                _plan.End(_arguments.Reverts ? unfinished.Reversed : unfinished);
-            else
-                Move(_arguments.Reverts ? Revert(unfinished) : unfinished);
+            if (_arguments.Reverts && !_arguments.IsDryRun)
+                Revert(unfinished);
+
+            Move(_arguments.Reverts ? unfinished.Reversed : unfinished);
         }
 
         if (!_arguments.Reverts)
@@ -117,12 +117,7 @@ internal sealed class Reshard
                 int count = route.Sum(batch => batch.Slots.Count);
                 _output.WriteLine($"{count} slots go from {Name(route.Key.From)} to {Name(route.Key.To)}");
                 foreach (SlotBatch batch in route)
-                {
-                    if (_arguments.IsDryRun)
-                        _plan.End(batch);
-                    else
-                        Move(batch);
-                }
+                    Move(batch);
             }
         }
 
@@ -158,16 +153,19 @@ internal sealed class Reshard
     /// </summary>
     private void Move(SlotBatch batch)
     {
+        if (_arguments.IsDryRun)
+        {
+            _plan.End(batch);
+            return;
+        }
+
         _stop.ThrowIfCancellationRequested();
         if (batch.From != SlotPlan.NoGroup)
         {
             _groups[batch.To].RefreshNodes();
             _groups[batch.From].RefreshNodes();
-            _plan.Begin(batch);
             _session++;
-            SendTable(batch.To);
-            SendTable(batch.From);
-            Drain(batch.From, batch.Slots);
+            Drain(batch);
         }
 
         _plan.End(batch);
@@ -183,7 +181,7 @@ internal sealed class Reshard
     /// Reverses a migration. The source refuses while the target may hold outdated copies of some keys; the slots are
     /// then drained to the target first.
     /// </summary>
-    private SlotBatch Revert(SlotBatch batch)
+    private void Revert(SlotBatch batch)
     {
         while (true)
         {
@@ -192,29 +190,29 @@ internal sealed class Reshard
             if (TrySendTable(batch.From) is not { } refusal)
             {
                 SendTable(batch.To);
-                return batch.Reversed;
+                return;
             }
 
             if (!refusal.Contains("repeat MIGRATE", StringComparison.Ordinal))
                 throw new IOException($"{Name(batch.From)} answers: {refusal}");
 
-            _plan.Begin(batch);
-            SendTable(batch.To);
-            SendTable(batch.From);
-            Drain(batch.From, batch.Slots);
+            Drain(batch);
         }
     }
 
-    /// <summary>Migrates all keys of some slots away from a group.</summary>
-    private void Drain(int group, IReadOnlyList<int> slots)
+    /// <summary>Marks the slots as migrating in both groups, and migrates all their keys.</summary>
+    private void Drain(SlotBatch batch)
     {
-        string text = string.Join(',', SlotText.Format(slots));
+        _plan.Begin(batch);
+        SendTable(batch.To);
+        SendTable(batch.From);
+        string text = string.Join(',', SlotText.Format(batch.Slots));
         long lastProgress = Stopwatch.GetTimestamp();
         while (true)
         {
             _stop.ThrowIfCancellationRequested();
             long start = Stopwatch.GetTimestamp();
-            RespReply reply = _groups[group].Call("RAFT.SHARDGROUP", "MIGRATE", text);
+            RespReply reply = _groups[batch.From].Call("RAFT.SHARDGROUP", "MIGRATE", text);
             if (reply.IsError)
             {
                 // An earlier migration is still copying a large value.
@@ -224,7 +222,7 @@ internal sealed class Reshard
                 if (reply.Text == ShardState.UnfinishedMoveError
                     || Stopwatch.GetElapsedTime(lastProgress) > StallTimeout)
                 {
-                    throw new IOException($"{Name(group)} answers: {reply.Text}");
+                    throw new IOException($"{Name(batch.From)} answers: {reply.Text}");
                 }
 
                 // The target may be electing a leader.
