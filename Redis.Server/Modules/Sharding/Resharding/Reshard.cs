@@ -100,8 +100,9 @@ internal sealed class Reshard
 
         foreach (SlotBatch unfinished in _plan.Unfinished)
         {
-            _output.WriteLine($"{unfinished.Slots.Count} slots were migrating from {Name(unfinished.From)} to "
-                + $"{Name(unfinished.To)}{(_arguments.Reverts ? ": they go back" : "")}");
+            (string were, string theyGo) = unfinished.Slots.Count == 1 ? ("was", "it goes") : ("were", "they go");
+            _output.WriteLine($"{Counted(unfinished.Slots.Count, "slot")} {were} migrating from {Name(unfinished.From)}"
+                + $" to {Name(unfinished.To)}{(_arguments.Reverts ? $": {theyGo} back" : "")}");
             if (_arguments.Reverts && !_arguments.IsDryRun)
                 Revert(unfinished);
 
@@ -115,7 +116,8 @@ internal sealed class Reshard
             foreach (IGrouping<(int From, int To), SlotBatch> route in batches.GroupBy(batch => (batch.From, batch.To)))
             {
                 int count = route.Sum(batch => batch.Slots.Count);
-                _output.WriteLine($"{count} slots go from {Name(route.Key.From)} to {Name(route.Key.To)}");
+                _output.WriteLine($"{Counted(count, "slot")} {(count == 1 ? "goes" : "go")} "
+                    + $"from {Name(route.Key.From)} to {Name(route.Key.To)}");
                 foreach (SlotBatch batch in route)
                     Move(batch);
             }
@@ -130,11 +132,11 @@ internal sealed class Reshard
             foreach (int group in Enumerable.Range(0, _groups.Count).Where(group => !_groups[group].IsGone))
                 SendTable(group);
 
-            Report($"done in {Stopwatch.GetElapsedTime(_start).TotalSeconds:0.0} s: {_keys} keys moved");
+            Report($"done in {Stopwatch.GetElapsedTime(_start).TotalSeconds:0.0} s: {Counted(_keys, "key")} moved");
         }
 
         foreach ((GroupLink group, int number) in _groups.Select((group, number) => (group, number)))
-            _output.WriteLine($"  {group.Name}: {_plan.CountOf(number)} slots");
+            _output.WriteLine($"  {group.Name}: {Counted(_plan.CountOf(number), "slot")}");
     }
 
     /// <summary>Each group's weight, which is 1 by default.</summary>
@@ -252,7 +254,8 @@ internal sealed class Reshard
         if (Stopwatch.GetElapsedTime(_start) > _reported * ReportInterval)
         {
             _reported = (long)(Stopwatch.GetElapsedTime(_start) / ReportInterval) + 1;
-            Report($"{_slots} slots and {_keys} keys moved, {_keys / Stopwatch.GetElapsedTime(_start).TotalSeconds:0} keys a second");
+            Report($"{Counted(_slots, "slot")} and {Counted(_keys, "key")} moved, "
+                + $"{_keys / Stopwatch.GetElapsedTime(_start).TotalSeconds:0} keys a second");
         }
     }
 
@@ -276,6 +279,8 @@ internal sealed class Reshard
     }
 
     private string Name(int group) => group == SlotPlan.NoGroup ? "nobody" : _groups[group].Name;
+
+    private static string Counted(long count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
 
     private void Report(string text)
     {
