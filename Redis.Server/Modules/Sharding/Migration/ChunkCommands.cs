@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Runs the commands in a chunk of a large value (<see cref="LiveCopy"/>). Apply thread only.</summary>
+/// <summary>
+/// Runs a chunk of a large value in the importing group. A chunk is a series of write commands that build part of the
+/// value (<see cref="LiveCopy"/>). Apply thread only.
+/// </summary>
 internal sealed class ChunkCommands(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -9,7 +12,7 @@ internal sealed class ChunkCommands(CommandContext context)
     /// <summary>Receives the commands' replies, which are discarded.</summary>
     private RespWriter Reply { get; } = new();
 
-    /// <summary>Runs the commands in order. Returns false at one that fails or names another key.</summary>
+    /// <summary>Runs the commands in order. Stops and returns false if a command fails or names another key.</summary>
     public bool TryRun(ReadOnlySpan<byte> key, ReadOnlySpan<byte> commands)
     {
         RespWriter outer = context.Reply;

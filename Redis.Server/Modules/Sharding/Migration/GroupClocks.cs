@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Compares this group's cluster time with that of the group to which keys or stored RAFT.ONCE replies move. Not
-/// thread-safe: only one migration runs at a time.
+/// Compares this group's cluster time (the clock by which its keys expire) with that of a migration's target group, so
+/// that expiry times can be converted. Not thread-safe: only one migration runs at a time.
 /// </summary>
 internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, ILogger logger)
 {
@@ -14,7 +14,7 @@ internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, I
     private string? _warnedAbout;
 
     /// <summary>
-    /// Measures the offset of the target's cluster time. Fails with an error reply if no leader of the target answers.
+    /// Measures the offset of the target's cluster time. <c>Failure</c> is an error reply if no leader answers.
     /// </summary>
     public async Task<(TimeShift Shift, string? Failure)> CompareAsync(ImportLink link, ShardGroup target)
     {
@@ -27,14 +27,14 @@ internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, I
         bool isKnown = long.TryParse(outcome.Reply?.Text, NumberStyles.None, CultureInfo.InvariantCulture,
             out long theirs);
         TimeShift shift = isKnown ? TimeShift.Measure(sent, theirs, clusterTime()) : default;
-        bool isFirst = _warnedAbout != target.Id;
+        bool shouldWarn = _warnedAbout != target.Id;
         _warnedAbout = isKnown && shift == default ? null : target.Id;
-        if (isFirst && !isKnown)
+        if (shouldWarn && !isKnown)
         {
             logger.LogWarning("Shard group {Group} does not report its cluster time (it runs release 0.2.0, or refuses "
                 + "RAFT.SHARDGROUP TIME): expiry times are copied unchanged", target.Id);
         }
-        else if (isFirst && shift != default)
+        else if (shouldWarn && shift != default)
         {
             logger.LogWarning("The cluster time of shard group {Group} differs by {Milliseconds} ms: expiry times of "
                 + "the keys and tokens that move there are shifted by as much", target.Id, shift.Milliseconds);

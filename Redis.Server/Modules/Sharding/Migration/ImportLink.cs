@@ -2,7 +2,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>The result of an import.</summary>
+/// <summary>The result of an import: a request that sends migrating keys to the target group.</summary>
 /// <param name="IsImported">The target group has applied the import.</param>
 /// <param name="IsInDoubt">The target group may have applied the import, or may still do so.</param>
 /// <param name="Reason">The error reply if the import has failed.</param>
@@ -19,7 +19,7 @@ internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, s
     public static ImportOutcome Refused(string reason) => new(false, false, reason);
 }
 
-/// <summary>A connection to the target group's leader, for one request at a time.</summary>
+/// <summary>A connection to the leader of a migration's target group, for one request at a time.</summary>
 /// <param name="nodeClient">Opens connections.</param>
 /// <param name="login">The user to log in as; null for the credentials that nodes use among themselves.</param>
 /// <param name="connectTimeout">The timeout for connecting to one node.</param>
@@ -55,21 +55,21 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
     /// </summary>
     public async Task<ImportOutcome> SendAsync(ShardGroup group, ReadOnlyMemory<byte> request, TimeSpan timeout)
     {
-        long end = Platform.TickCount + (long)timeout.TotalMilliseconds;
+        long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
         bool isInDoubt = false;
         string reason = "ERR connection dropped importing keys into remote cluster, try again";
-        int next = group.Nodes.TakeWhile(node => node.Address != _address).Count();
-        while (end - Platform.TickCount is > 0 and long left)
+        int nodeIndex = group.Nodes.TakeWhile(node => node.Address != _address).Count();
+        while (deadline - Platform.TickCount is > 0 and long left)
         {
-            TimeSpan rest = TimeSpan.FromMilliseconds(left);
-            if (_client is null && await TryConnectAsync(group.Nodes[++next % group.Nodes.Count].Address, rest)
-                .ConfigureAwait(false) is not null)
+            TimeSpan remaining = TimeSpan.FromMilliseconds(left);
+            if (_client is null && await TryConnectAsync(group.Nodes[++nodeIndex % group.Nodes.Count].Address,
+                remaining).ConfigureAwait(false) is not null)
             {
                 await Platform.Delay(RetryDelay).ConfigureAwait(false);
                 continue;
             }
 
-            if (await CallAsync(request, rest).ConfigureAwait(false) is not { } reply)
+            if (await CallAsync(request, remaining).ConfigureAwait(false) is not { } reply)
             {
                 isInDoubt = true;
                 continue;
@@ -78,7 +78,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             if (!reply.IsError)
                 return ImportOutcome.Imported with { Reply = reply };
 
-            // A node that replaces a member may not have joined yet (NOCLUSTER), so the next one is tried.
+            // Try the next node if this node is not the leader, or has not joined its group yet (NOCLUSTER).
             reason = $"ERR RAFT.IMPORT failed: {reply}";
             if (reply.IsOutcomeUnknown)
                 isInDoubt = true;

@@ -19,9 +19,10 @@ internal readonly record struct ImportNumber(EntryId Lock, int Chunk)
 }
 
 /// <summary>
-/// Writes and parses RAFT.IMPORT term session key dump [key dump ...]. In place of the term, MIGRATE sends term:index
-/// of the entry that locked the keys. A large value is sent in chunks: each request then has term:index:chunk-number,
-/// one key, and in place of the dump the commands that build the value.
+/// Writes and parses <c>RAFT.IMPORT term session key dump [key dump ...]</c>, which sends migrating keys to their new
+/// group. <c>session</c> identifies the migration. In place of the term, MIGRATE sends term:index of the entry that
+/// locked the keys. A large value is sent in chunks: each request then has term:index:chunk-number, one key, and in
+/// place of the dump the commands that build the value.
 /// </summary>
 internal static class ImportRequest
 {
@@ -55,7 +56,7 @@ internal static class ImportRequest
         return request.Written.ToArray();
     }
 
-    /// <summary>Returns the entry for a request, or null and an error reply.</summary>
+    /// <summary>Converts a request to its log entry; returns null and an error reply if it is invalid.</summary>
     public static ShardWriter? Read(CommandArgs args, out string error)
     {
         long session = -1;

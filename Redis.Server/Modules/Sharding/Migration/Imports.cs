@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Applies imports from other groups. A delayed import that is older than the slot's latest import is refused, because
-/// it would otherwise overwrite what clients have written here since.
+/// Applies imports: log entries with keys that migrate here from another group. An import that is older than its slot's
+/// latest import is refused, because it could overwrite what clients have written here since.
 /// </summary>
 internal sealed class Imports(CommandContext context, ShardState state)
 {
@@ -16,7 +16,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
     private readonly SortedDictionary<int, ImportNumber> _latest = [];
     private readonly ChunkCommands _commands = new(context);
 
-    /// <summary>The value of a key that was deleted at the source, and must be deleted here too.</summary>
+    /// <summary>Replaces the dump of a key that was deleted at the source, and must be deleted here too.</summary>
     public static byte[] Deleted { get; } = [];
 
     /// <summary>A value's dump, preceded by its expiry time if it has one.</summary>
@@ -31,7 +31,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         return packed;
     }
 
-    /// <summary>Returns an error reply, or an empty string.</summary>
+    /// <summary>Applies an import entry. Returns an error reply, or an empty string on success.</summary>
     public string Apply(ref ShardReader reader)
     {
         ImportNumber number = reader.Import();
@@ -129,7 +129,7 @@ internal sealed class Imports(CommandContext context, ShardState state)
         if (state.Table is not { } table || Array.Exists(slots, slot => table.PlaceOf(slot) != SlotPlace.Importing))
             return "ERR not an importing slot";
 
-        // A group that is still catching up cannot serve the keys, so they must stay in the source group.
+        // A group that was just restored or added cannot serve keys yet, so they must stay in the source group.
         if (state.IsCatchingUp && context.Version >= GroupVersion.OrderedMetadata)
             return state.IsRestored ? ShardState.RestoredError : ShardState.JoiningError;
 

@@ -33,8 +33,9 @@ internal sealed class KeyMigration(
     private const long BatchBytes = 256 * 1024;
     private const int BatchKeys = 1000;
 
-    // Keys are unlocked after LockMilliseconds plus their transfer time at this rate. On a slow network the timeout
-    // grows to a multiple of the last import's duration.
+    // An import times out, and its keys are unlocked, after LockMilliseconds plus the transfer time at
+    // MinBytesPerMillisecond. On a slow network, TimeoutFactor times the last import's duration replaces
+    // LockMilliseconds. A migration fails after MaxTimeouts consecutive timeouts.
     private const int LockMilliseconds = 60;
     private const int MinBytesPerMillisecond = 10_000;
     private const int TimeoutFactor = 3;
@@ -70,7 +71,7 @@ internal sealed class KeyMigration(
 
     private MigrationFailure InjectedFailure => options.Sharding.MigrationDebug;
 
-    /// <summary>Begins a migration, unless one is running or migrations are held. Apply thread only.</summary>
+    /// <summary>Begins a migration, unless one runs or <see cref="Hold"/> is in effect. Apply thread only.</summary>
     public bool TryBegin()
     {
         bool begins = Platform.TickCount >= _heldUntil && Interlocked.Exchange(ref _busy, 1) == 0;
@@ -84,8 +85,8 @@ internal sealed class KeyMigration(
     public void End() => Volatile.Write(ref _busy, 0);
 
     /// <summary>
-    /// Splits keys into batches. Large values come first, which shortens the time for which commands with several keys
-    /// are refused. Apply thread only.
+    /// Splits keys into batches, large values first. Commands with several keys are refused while a slot's keys are
+    /// split between two groups, and this order shortens that time. Apply thread only.
     /// </summary>
     public List<KeyBatch> Batches(IEnumerable<byte[]> keys)
     {
@@ -154,15 +155,16 @@ internal sealed class KeyMigration(
     }
 
     /// <summary>
-    /// Copies a large value while clients use it, and locks it only for the last changes. Returns null if the value
-    /// cannot be split, or was replaced in this group or deleted in the target group meanwhile.
+    /// Copies a large value while clients use it, and locks it only for the last changes. Returns null if this attempt
+    /// fails and the caller should try again: for example, the value cannot be split, was replaced here, or its partial
+    /// copy was deleted in the target group.
     /// </summary>
     private async Task<ImportOutcome?> CopyAsync(ImportLink link, ShardGroup target, byte[] key)
     {
         EntryId entryId = default;
         LiveCopy? copy = null;
-        if (await proposals.RunAsync(new ShardWriter(ShardAction.BeginCopy).Keys([key]), Begin).ConfigureAwait(false)
-            is { } refusal)
+        if (await proposals.RunAsync(new ShardWriter(ShardAction.BeginCopy).Keys([key]), OnCopyBegun)
+            .ConfigureAwait(false) is { } refusal)
         {
             return ImportOutcome.Refused(refusal);
         }
@@ -202,7 +204,7 @@ internal sealed class KeyMigration(
             applyLoop.Post(copy.Dispose);
         }
 
-        void Begin(EntryId entry)
+        void OnCopyBegun(EntryId entry)
         {
             entryId = entry;
             copy = state.BeginCopy(key);
@@ -216,9 +218,9 @@ internal sealed class KeyMigration(
         if (failure is not null)
             return ImportOutcome.Refused(failure);
 
-        Stack<List<byte[]>> left = new([all]);
+        Stack<List<byte[]>> pending = new([all]);
         int timeouts = 0;
-        while (left.TryPop(out List<byte[]>? keys))
+        while (pending.TryPop(out List<byte[]>? keys))
         {
             ImportOutcome outcome = await TryMoveAsync(link, target, keys,
                 entry => ImportRequest.Build(state, keyspace, entry, keys, shift)).ConfigureAwait(false);
@@ -236,9 +238,9 @@ internal sealed class KeyMigration(
             await link.ConnectAsync(target).ConfigureAwait(false); // a failure is retried by the next import
             int half = keys.Count / 2;
             if (half > 0)
-                left.Push(keys[half..]);
+                pending.Push(keys[half..]);
 
-            left.Push(half > 0 ? keys[..half] : keys);
+            pending.Push(half > 0 ? keys[..half] : keys);
         }
 
         return ImportOutcome.Imported;
@@ -258,7 +260,7 @@ internal sealed class KeyMigration(
         EntryId entryId = default;
         byte[]? request = null;
         long lockedAt = 0;
-        if (await proposals.RunAsync(new ShardWriter(ShardAction.Lock).Keys(keys), Locked).ConfigureAwait(false)
+        if (await proposals.RunAsync(new ShardWriter(ShardAction.Lock).Keys(keys), OnLocked).ConfigureAwait(false)
             is { } refusal)
         {
             return ImportOutcome.Refused(refusal);
@@ -274,17 +276,16 @@ internal sealed class KeyMigration(
         if (outcome.IsImported && InjectedFailure == MigrationFailure.Unlock)
             outcome = new ImportOutcome(false, IsInDoubt: true, UnlockError);
 
-        ShardWriter end = outcome.IsImported
+        ShardWriter lastEntry = outcome.IsImported
             ? new ShardWriter(ShardAction.Moved).Entry(entryId).Keys(keys)
             : new ShardWriter(ShardAction.Release).Entry(entryId).Flag(outcome.IsInDoubt);
-        bool isCommitted = await proposals.RunAsync(end, _ => Unlocked(outcome.IsImported ? keys.Count : 0))
-            .ConfigureAwait(false)
-            is null;
-        return isCommitted || !outcome.IsImported ? outcome
-            // The next leader's first entry unlocks the keys.
-            : ImportOutcome.Refused($"{UnlockError} (not leader)");
+        bool isCommitted = await proposals.RunAsync(lastEntry, _ => OnUnlocked(outcome.IsImported ? keys.Count : 0))
+            .ConfigureAwait(false) is null;
 
-        void Locked(EntryId entry)
+        // If that entry was not committed, the next leader's first entry unlocks the keys.
+        return isCommitted || !outcome.IsImported ? outcome : ImportOutcome.Refused($"{UnlockError} (not leader)");
+
+        void OnLocked(EntryId entry)
         {
             entryId = entry;
             lockedAt = Platform.Timestamp;
@@ -300,7 +301,7 @@ internal sealed class KeyMigration(
             }
         }
 
-        void Unlocked(int moved)
+        void OnUnlocked(int moved)
         {
             Volatile.Write(ref _moved, _moved + moved);
             Volatile.Write(ref _longestLock, Math.Max(_longestLock, Platform.ElapsedSince(lockedAt).Ticks));

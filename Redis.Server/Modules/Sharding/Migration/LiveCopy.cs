@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class LiveCopy : IDisposable
 {
-    // With a larger backlog the copy cannot catch up, and is abandoned.
+    // If the queued write commands exceed this size, the copy cannot catch up and is abandoned.
     private const long MaxBacklogBytes = 64 << 20;
 
     private readonly CommandContext _context;
@@ -67,8 +67,8 @@ internal sealed class LiveCopy : IDisposable
     }
 
     /// <summary>
-    /// The remaining commands, once the key is locked. The expiry time comes last, so that the copy cannot expire
-    /// early.
+    /// The remaining commands, once the key is locked. The expiry time is sent only now, so that the incomplete copy
+    /// cannot expire.
     /// </summary>
     public byte[] Last(TimeShift shift = default)
     {
@@ -95,7 +95,7 @@ internal sealed class LiveCopy : IDisposable
         _changes.Clear();
     }
 
-    /// <summary>Receives an entry's effects as commands.</summary>
+    /// <summary>Receives the changes that a log entry has made, in the form of write commands.</summary>
     private void OnEntryApplied(ReadOnlySpan<byte> commands)
     {
         bool namesKey = false;
@@ -130,9 +130,9 @@ internal sealed class LiveCopy : IDisposable
         if (!isNamed)
             return false;
 
-        // A command that replaces a string breaks the copy, because it may set an expiry time: the target's copy could
-        // then expire early, and the next replayed command would recreate it. Commands that only set the expiry time
-        // are not queued, because Last sends the final expiry time.
+        // A command that replaces a string (for which _value is null) breaks the copy, because it may set an expiry
+        // time. The target's copy could then expire early, and the next replayed command would recreate it with the
+        // wrong content. Commands that only set the expiry time are not queued, because Last sends the final one.
         bool setsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
         IsBroken |=
             _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry);

@@ -3,9 +3,9 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The keys that are locked for migration, and those in doubt: the target may have an outdated copy of them. A key in
-/// doubt is served here even after it is deleted, until the next attempt overwrites or deletes that copy. Replicated
-/// state.
+/// The keys that are locked for migration, and the keys in doubt. A key is in doubt if an unfinished attempt may have
+/// left a copy in the target group. Clients must not see that outdated copy. So this group keeps serving the key, even
+/// after it is deleted, until the next attempt overwrites or deletes the copy. Replicated state.
 /// </summary>
 internal sealed class MovingKeys
 {

@@ -9,7 +9,7 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int Fi
 {
     private const int SlotShift = 32;
 
-    // While the index is incomplete, a call extends it for about ten milliseconds and returns an empty page.
+    // While the index is incomplete, each call indexes this many keys (about 10 ms of work) and lists none of them.
     private const int IndexingStep = 100_000;
 
     private readonly List<byte[]> _found = [];

@@ -1,9 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Copies the stored RAFT.ONCE replies of migrating slots to the target group. It runs after the last key has moved,
-/// when the source stores no new replies for these slots. The source keeps its copies, because clients may still retry
-/// there.
+/// Copies the replies that RAFT.ONCE has stored for idempotent retries to the target group of migrating slots. It runs
+/// after the last key has moved, when the source stores no new replies for these slots. The source keeps its copies,
+/// because clients may still retry there.
 /// </summary>
 internal sealed class TokenMigration(ClientServices services)
 {
@@ -35,14 +35,14 @@ internal sealed class TokenMigration(ClientServices services)
     {
         while (!block.IsEmpty)
         {
-            StoredReply answer = StoredReplies.ReadFirst(block);
+            StoredReply stored = StoredReplies.ReadFirst(block);
             foreach ((int first, int last) in slots)
             {
-                if (answer.Slot >= first && answer.Slot <= last)
-                    batch.Write(block[..answer.Length]);
+                if (stored.Slot >= first && stored.Slot <= last)
+                    batch.Write(block[..stored.Length]);
             }
 
-            block = block[answer.Length..];
+            block = block[stored.Length..];
         }
     }
 

@@ -11,7 +11,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     private readonly PayloadCommands _commands = new(commands);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private ShardTable? _table;
-    private int? _watched;
+    private int? _watchedSlot;
 
     /// <summary>The link that carries the requests; null while they go to this group.</summary>
     public ProxyLink? Link { get; private set; }
@@ -30,6 +30,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
+        // An earlier request is still being redirected, and this request must not overtake it.
         if (!isIdle && client.Requests.Routing.Redirect is { } redirect
             && redirect.Number > client.Requests.LastAnswered)
         {
@@ -42,38 +43,40 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             return true;
         }
 
+        // A null slot keeps the request in this group: the request has no keys, or follows ASKING.
         int? slot = client.IsAsking ? null
             : isExec && SlotOfQueued() is { } queued ? queued
             : _commands.FirstSlot(command, args);
         ShardGroup group = GroupOf(slot, table);
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
-        bool asks = false;
-        bool watches = command.Has(CommandTraits.Watches);
-        client.Requests.Routing.IsFirstWatch = watches && client.Requests.Watches is null;
-        if ((isExec || watches) && client.Requests.Watches is not null)
+        bool needsAsking = false;
+        bool isWatch = command.Has(CommandTraits.Watches);
+        client.Requests.Routing.IsFirstWatch = isWatch && client.Requests.Watches is null;
+        if ((isExec || isWatch) && client.Requests.Watches is not null)
         {
-            // The owners of this slot and of the watched slot are both looked up in the current table. If the slot has
-            // moved since the WATCH, its new owner aborts the EXEC, because that group has not seen the WATCH.
-            IsCrossShard = slot is not null && group != GroupOf(_watched, table);
+            // Look up both slots in the current table. If the watched slot has moved since the WATCH, the EXEC goes to
+            // its new owner. That group has not seen the WATCH, and aborts the transaction.
+            IsCrossShard = slot is not null && group != GroupOf(_watchedSlot, table);
             if (isExec && client.Requests.Routing.WatchedAt is { } watchedAt)
             {
-                link = watchedAt; // the WATCH was redirected there
-                asks = isMoving;
+                link = watchedAt; // EXEC must use the link to which the WATCH was redirected
+                needsAsking = isMoving;
             }
         }
-        else if (watches)
+        else if (isWatch)
         {
             IsCrossShard = false;
-            _watched = slot;
+            _watchedSlot = slot;
             client.Requests.Routing.WatchedAt = null;
         }
 
+        // A request for a migrating slot may be redirected, so it must be the only request in flight.
         if (!isIdle && (isMoving || link != Link || table != _table))
             return false;
 
         (Link, MustDrainAfter, _table) = (link, isMoving, table);
-        client.IsAsking |= asks;
+        client.IsAsking |= needsAsking;
         return true;
     }
 

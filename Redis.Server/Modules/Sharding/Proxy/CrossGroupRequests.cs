@@ -11,8 +11,8 @@ internal sealed class CrossGroupRequests(CommandTable table, Func<bool> isOutOfM
     private readonly PayloadCommands _commands = new(table);
 
     /// <summary>
-    /// Returns false if the request needs memory and this node is out of memory. Otherwise the out-of-memory flag in
-    /// the payload is updated to this node's state.
+    /// Returns false if the request needs memory and this node is out of memory. Otherwise sets the payload's
+    /// out-of-memory flag, which scripts obey, to this node's state.
     /// </summary>
     public bool TryAdmit(ref ReadOnlyMemory<byte> payload)
     {
@@ -20,14 +20,15 @@ internal sealed class CrossGroupRequests(CommandTable table, Func<bool> isOutOfM
         bool lacksMemory = isFull
             && _commands.Any(payload.Span, static command => command.Has(CommandFlags.DenyOom));
 
-        // A RAFT.ONCE request is admitted anyway: it may be a retry whose reply is stored, which is known only when the
-        // request is applied.
+        // A request with an idempotency token (RAFT.ONCE) is admitted anyway. It may be a retry that only fetches its
+        // stored reply, and that is known only when the request is applied.
         if (lacksMemory && !_commands.HasToken(payload.Span))
             return false;
 
         ReadOnlySpan<byte> rest = payload.Span;
         bool isAsking = AskingPayload.Take(ref rest);
         ScriptLimits limits = LimitsPayload.Take(ref rest);
+        // Leave the payload unchanged if its flag is already right, or if no command in it depends on the flag.
         if (limits.IsOutOfMemory == isFull
             || (limits == ScriptLimits.Default && !lacksMemory
                 && !_commands.Any(rest, static command => command is ScriptCommand)))

@@ -38,10 +38,13 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         }
     }
 
-    /// <summary>Relays a client's staged reads and writes. Its other requests are answered locally.</summary>
+    /// <summary>
+    /// Relays the reads and writes in a client's staged (parsed, not yet submitted) requests. The other staged requests
+    /// are answered by this node.
+    /// </summary>
     public void Submit(RequestStream stream, ProxyLink link)
     {
-        bool hasReady = false;
+        bool hasLocalRequests = false;
         for (long number = stream.LastPublished + 1; number <= stream.LastStaged; number++)
         {
             ClientRequest request = stream[number];
@@ -52,7 +55,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
             else
             {
                 request.Accept();
-                hasReady = true;
+                hasLocalRequests = true;
             }
         }
 
@@ -72,7 +75,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         }
 
         link.Flush();
-        if (hasReady)
+        if (hasLocalRequests)
             applyLoop.Add(Work.Advance(stream));
 
         applyLoop.Signal();
@@ -91,7 +94,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     }
 
     /// <summary>
-    /// Notifies the other groups about a client; returns true if the client is blocked in one of them.
+    /// Tells the other groups about a disconnect or CLIENT UNBLOCK. Returns true if the client is blocked in any group.
     /// </summary>
     public bool Notify(RequestStream stream, ProxyNote note)
     {
@@ -102,7 +105,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         return isWaiting;
     }
 
-    /// <summary>Ends requests that have timed out.</summary>
+    /// <summary>Fails requests that have timed out, and forgets closed links.</summary>
     public void Tick()
     {
         foreach (ProxyLink link in _links)
@@ -140,6 +143,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         Forget(link);
     }
 
+    /// <summary>Makes the next request try another node of the link's group.</summary>
     private void Skip(ProxyLink link)
     {
         lock (_lock)
@@ -167,7 +171,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// <exception cref="IOException">The node is unreachable, or refuses the handshake.</exception>
     private async Task<Transport> DialAsync(string groupId, string address)
     {
-        await Platform.Yield(); // leave the caller's lock
+        await Platform.Yield(); // the caller holds _lock, so continue outside it
         try
         {
             PeerConnection connection = await PeerHandshake.ConnectAsync(dial, address,

@@ -3,8 +3,8 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Tracks a group's leader: follows its nodes' redirects, and otherwise tries them in turn. Used under the lock of <see
-/// cref="GroupProxy"/>.
+/// Finds the leader of another group, and keeps the link to it. It follows redirects; without a redirect, it tries the
+/// group's nodes in turn. Used under the lock of <see cref="GroupProxy"/>.
 /// </summary>
 internal sealed class GroupRoute(Func<string, ProxyLink> open, RaftSection options)
 {

@@ -3,7 +3,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>A client of another node, at the receiving end of a proxy connection.</summary>
+/// <summary>A client of another node. That node relays its requests here over a proxy connection.</summary>
 internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
@@ -58,8 +58,9 @@ internal sealed class ProxiedClient : IRequester
         throw new UnreachableException("Local commands run on the client's own node.");
 
     /// <summary>
-    /// Leaves a placeholder for a local command, which the client's node fills in (<see cref="RelayedReplies"/>). A
-    /// follower of release 0.2.0 does not fill in the reply to WAIT, so it gets an error instead.
+    /// Writes a null placeholder for a queued command that must run on the client's own node. That node replaces the
+    /// placeholder (<see cref="RelayedReplies"/>). A follower of release 0.2.0 does not do so for WAIT, so it gets an
+    /// error instead. Such a follower is the only sender for which <c>StopsAtRefusal</c> is false.
     /// </summary>
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {
@@ -72,7 +73,7 @@ internal sealed class ProxiedClient : IRequester
     /// <summary>Sets the user and the RESP version of the next requests.</summary>
     public void Identify(string userName, int protocolVersion)
     {
-        // The client's node drains its requests before HELLO or AUTH, so no reply in flight is affected.
+        // No reply in flight is affected: the client's node waits for all replies before it runs HELLO or AUTH.
         UserName = userName;
         Requests.ProtocolVersion = protocolVersion;
     }

@@ -3,7 +3,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Notifications about a client. The numbers are sent between nodes.</summary>
+/// <summary>
+/// Notifications about a client, from its node to the leader that runs its requests. The values are part of the wire
+/// format.
+/// </summary>
 internal enum ProxyNote : byte
 {
     /// <summary>The client has disconnected, so its blocking command ends.</summary>
@@ -16,19 +19,19 @@ internal enum ProxyNote : byte
     Unblock = 3,
 
     /// <summary>
-    /// The client's login, sent before its requests. The note's session id field is 0, so that older nodes ignore the
-    /// note as one for an unknown session. The real session id and the login follow.
+    /// The client's login, sent before its requests. The frame's usual session id field is 0, so that older releases
+    /// see an unknown session and ignore the frame. The real session id and the login follow.
     /// </summary>
     Login = 4,
 }
 
-/// <summary>How a proxied request differs from a plain read. The bits are sent between nodes.</summary>
+/// <summary>How the leader must treat a request; a read has no flags. The bits are part of the wire format.</summary>
 [Flags]
 internal enum ProxyTraits : byte
 {
     None = 0,
 
-    /// <summary>It needs a log entry.</summary>
+    /// <summary>The request needs a log entry.</summary>
     Writes = 1,
 
     /// <summary>The first WATCH of a transaction, which discards any keys that the session still watches.</summary>
@@ -52,12 +55,14 @@ internal enum ProxyFrame : byte
 internal readonly record struct ProxiedRequest(ProxyTraits Traits, ReadOnlyMemory<byte> Bytes);
 
 /// <summary>
-/// The frames of a proxy connection: requests and notes to a leader, and replies back. A session is one client's
-/// sequence of requests. The requests are numbered from 1, and each reply carries the number of its request.
+/// Encodes the frames of a proxy connection, over which a node relays its clients' requests to a leader and receives
+/// the replies. A session is one client's sequence of requests. The requests are numbered from 1, and each reply
+/// carries the number of its request.
 /// </summary>
 internal static class ProxyCodec
 {
-    // The framing of PeerSession: the length of the rest, and the kind.
+    // A frame begins with the length of its remainder (4 bytes) and its kind (1 byte), as PeerSession expects. A
+    // request begins with its traits (1 byte) and its length (4 bytes).
     private const int HeaderSize = 4 + 1;
     private const int RequestHeaderSize = 1 + 4;
 

@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The receiving end of a proxy connection, which submits the requests of another node's clients. The other node
-/// belongs to another group, or is a follower of release 0.2.0 that cannot forward proposals. All sessions end with the
-/// connection.
+/// The leader's end of a proxy connection: it submits the requests that another node relays for its clients. That node
+/// belongs to another shard group, or is a follower of release 0.2.0, which cannot forward proposals. Each client has a
+/// session, and all sessions end with the connection.
 /// </summary>
 /// <param name="transport">The connection.</param>
 /// <param name="from">The other node's id; <see cref="PeerHandshake.OtherGroup"/> if it is in another group.</param>
@@ -72,7 +72,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
 
         client.Identify(user, version);
         client.Requests.UserHeader = _userHeaders.ForForwardedRequest(user);
-        byte[]? refusal = _unverifiedLogins.Count > 0 ? RefusalOf(session) : null;
+        byte[]? refusal = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
             if (refusal is null)
@@ -88,10 +88,11 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     private void LogIn((long Session, RemoteLogin Login) note)
     {
         _unverifiedLogins[note.Session] = note.Login;
-        _ = RefusalOf(note.Session);
+        _ = VerifyLogin(note.Session);
     }
 
-    private byte[]? RefusalOf(long session)
+    /// <summary>Returns an error reply if the login is invalid here. A valid login is not checked again.</summary>
+    private byte[]? VerifyLogin(long session)
     {
         if (!_unverifiedLogins.TryGetValue(session, out RemoteLogin? login))
             return null;
@@ -114,7 +115,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
             return;
         }
 
-        WatchSet? ended = null;
+        WatchSet? execWatches = null;
         if ((request.Traits & ProxyTraits.BeginsWatch) != 0)
         {
             Unwatch(stream);
@@ -122,7 +123,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
         else if ((request.Traits & ProxyTraits.EndsWatch) != 0)
         {
-            ended = stream.Watches;
+            execWatches = stream.Watches;
             stream.Watches = null;
         }
 
@@ -131,7 +132,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         if (_crossGroup?.TryAdmit(ref payload) == false)
             (kind, payload) = (RequestKind.Reply, Gate.OutOfMemory);
 
-        stream.Stage(kind, null, payload).Watches = ended;
+        stream.Stage(kind, null, payload).Watches = execWatches;
     }
 
     private void OnNote(long session, ProxyNote note)

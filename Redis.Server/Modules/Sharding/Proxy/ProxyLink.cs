@@ -5,9 +5,9 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// A connection that relays clients' requests to another group's leader. It is not reopened: when it ends, outstanding
-/// requests fail with an unknown outcome, or with a "not sent" error if the connection was never established.
-/// Thread-safe.
+/// A connection that relays clients' requests to another group's leader, with one session per client. It is never
+/// reopened. When it ends, outstanding requests fail: with NOTLEADER if nothing was ever sent, and otherwise with an
+/// error that leaves their outcome unknown. Thread-safe.
 /// </summary>
 internal sealed class ProxyLink : IPeerReceiver
 {
@@ -29,14 +29,14 @@ internal sealed class ProxyLink : IPeerReceiver
     private bool _isBroken;
     private long _closeAt = long.MaxValue;
 
-    public ProxyLink(string address, Task<Transport> dialled, IApplyLoop applyLoop, ProxyCounters counters,
+    public ProxyLink(string address, Task<Transport> dialing, IApplyLoop applyLoop, ProxyCounters counters,
         GroupProxy owner, ILogger logger)
     {
         Address = address;
         _applyLoop = applyLoop;
         _counters = counters;
         _owner = owner;
-        _transport = new PendingConnection(dialled);
+        _transport = new PendingConnection(dialing);
         _output = new SendQueue(_transport, _ => _transport.Close());
         _ = _transport.ReceiveFramesAsync(PeerHandshake.OtherGroup, this, logger);
     }
@@ -52,7 +52,7 @@ internal sealed class ProxyLink : IPeerReceiver
 
     public void Flush() => _output.Flush();
 
-    /// <summary>Queues requests, which must already be in the client's stream.</summary>
+    /// <summary>Queues requests until <see cref="Flush"/>. They must already be in the client's stream.</summary>
     public void Send(RequestStream stream, ReadOnlySpan<ProxyCandidate> candidates)
     {
         lock (_lock)
@@ -73,7 +73,8 @@ internal sealed class ProxyLink : IPeerReceiver
             _sending.Clear();
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
-                // The other group can decide a transaction only if this session has carried all its WATCH commands.
+                // Abort an EXEC here if one of its WATCH commands has failed, or was sent in another session. The other
+                // group would not know all the watched keys, and could miss a conflict.
                 if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasUnconfirmedWatch))
                 {
                     _counters.OnReplied();
@@ -97,7 +98,10 @@ internal sealed class ProxyLink : IPeerReceiver
         }
     }
 
-    /// <summary>Sends a note about a client. Returns whether the client is in a blocking command there.</summary>
+    /// <summary>
+    /// Tells the other group that a client has disconnected, or that CLIENT UNBLOCK was called for it. Returns whether
+    /// the client's oldest request on this link is a blocking command.
+    /// </summary>
     public bool Notify(RequestStream stream, ProxyNote note)
     {
         bool isWaiting;
@@ -130,28 +134,28 @@ internal sealed class ProxyLink : IPeerReceiver
     public bool Tick(TimeSpan limit)
     {
         long now = Platform.TickCount;
-        bool isOver;
+        bool shouldClose;
         lock (_lock)
         {
-            ProxySession[] late = [.. _byId.Values.Where(session =>
+            ProxySession[] timedOut = [.. _byId.Values.Where(session =>
                 session.Calls.TryPeek(out ProxiedCall call) && !call.MayWait
                     && now - call.SentAt > limit.TotalMilliseconds)];
-            foreach (ProxySession session in late)
+            foreach (ProxySession session in timedOut)
             {
                 FailAll(session, NoReply);
                 EndSession(session);
             }
 
             bool isRetired = _closeAt != long.MaxValue;
-            isOver = _isBroken || now > _closeAt
+            shouldClose = _isBroken || now > _closeAt
                 || (isRetired && _byId.Values.All(session => session.Calls.Count == 0));
         }
 
-        if (isOver)
+        if (shouldClose)
             Close();
 
         _applyLoop.Signal();
-        return !isOver;
+        return !shouldClose;
     }
 
     /// <summary>Closes the connection, and fails the outstanding requests.</summary>
@@ -213,6 +217,7 @@ internal sealed class ProxyLink : IPeerReceiver
         return session;
     }
 
+    /// <summary>Marks the link as broken, and fails all outstanding requests.</summary>
     private void Break()
     {
         lock (_lock)
@@ -246,6 +251,7 @@ internal sealed class ProxyLink : IPeerReceiver
         }
     }
 
+    /// <summary>Removes a session with no requests in flight, if it was refused or its client has left.</summary>
     private void ForgetIfDone(ProxySession session)
     {
         if (session.Calls.Count > 0)

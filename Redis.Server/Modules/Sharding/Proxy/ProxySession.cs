@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>A request that is about to be relayed.</summary>
 /// <param name="Traits">How the leader must treat it.</param>
 /// <param name="Bytes">A command's frame, or a transaction's payload.</param>
-/// <param name="StreamNumber">Its number in the client's stream.</param>
+/// <param name="StreamNumber">Its sequence number among all requests of its client.</param>
 /// <param name="MayWait">Whether it may block, so that its reply has no timeout.</param>
 /// <param name="Watching">For WATCH, the set of watched keys to which the command adds.</param>
 /// <param name="Watched">For EXEC, the set of watched keys on which the transaction depends.</param>
@@ -27,8 +27,8 @@ internal readonly record struct ProxyCandidate(
 }
 
 /// <summary>
-/// A relayed request in flight: its numbers in the session and in the client's stream, and the tick count when it was
-/// sent.
+/// A relayed request in flight. It has one sequence number in the session, and another among all requests of its
+/// client. <c>SentAt</c> is a tick count, and <c>MayWait</c> marks a blocking command.
 /// </summary>
 internal readonly record struct ProxiedCall(long SessionNumber, long StreamNumber, long SentAt, bool MayWait);
 
@@ -55,7 +55,7 @@ internal sealed class ProxySession(long id, RequestStream stream)
     /// </summary>
     public bool IsRefused { get; set; }
 
-    /// <summary>Whether the login or its permissions have changed since they were last sent.</summary>
+    /// <summary>Whether the login or its permissions have changed since the previous call.</summary>
     public bool HasNewLogin(ClientLogin login)
     {
         (ClientLogin? Login, AclRights? Rights) now = (login, login.User.Rights);
@@ -65,17 +65,18 @@ internal sealed class ProxySession(long id, RequestStream stream)
     }
 
     /// <summary>
-    /// Records a relayed WATCH. The local set is marked as changed, so that an EXEC aborts if it runs anywhere but in
-    /// this session.
+    /// Records a relayed WATCH, and returns <see cref="ProxyTraits.BeginsWatch"/> if it is the transaction's first.
+    /// Only the other group sees changes of the keys. The local set is therefore marked dirty, which aborts an EXEC
+    /// that runs outside this session.
     /// </summary>
     public ProxyTraits Watch(WatchSet watches)
     {
-        bool begins = watches.Count == 0 && !watches.IsDirty;
+        bool isFirst = watches.Count == 0 && !watches.IsDirty;
         watches.MarkDirty();
-        if (begins)
+        if (isFirst)
             _watched = watches;
 
-        return begins ? ProxyTraits.BeginsWatch : ProxyTraits.None;
+        return isFirst ? ProxyTraits.BeginsWatch : ProxyTraits.None;
     }
 
     /// <summary>Ends the watch, and returns the set that the leader has been watching.</summary>
@@ -86,6 +87,6 @@ internal sealed class ProxySession(long id, RequestStream stream)
         return watched;
     }
 
-    public void AddCall(long inStream, bool mayWait) =>
-        Calls.Enqueue(new ProxiedCall(++_sent, inStream, Platform.TickCount, mayWait));
+    public void AddCall(long streamNumber, bool mayWait) =>
+        Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait));
 }

@@ -5,13 +5,14 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Follows MOVED, ASK and TRYAGAIN on a client's behalf, so that with raft.follower-proxy the client needs no cluster
-/// support. Changes of users and functions are forwarded to the coordinator in the same way, even if that option is
-/// off. A request is retried only when all earlier ones are answered. Apply thread only.
+/// support. Even without that option, it forwards changes of users and functions to the coordinator (the group whose
+/// log orders them). A request is retried only when all earlier requests are answered. Apply thread only.
 /// </summary>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
     IApplyLoop applyLoop, Func<string?> ownLeader)
 {
-    // After this many redirects in a row, the groups' tables disagree, and retries back off.
+    // This many consecutive redirects are followed at once. More mean that the groups' slot tables disagree, so further
+    // retries back off.
     private const int ImmediateHops = 3;
     private const int MinDelayMilliseconds = 20;
     private const int MaxDelayMilliseconds = 200;
@@ -33,7 +34,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;
         bool isForCoordinator = earlier?.IsForCoordinator ?? refusal.SequenceEqual(NoCoordinator);
 
-        // A transaction and all its watched keys must be in one group.
+        // A transaction and all its watched keys must be in one group. So an EXEC with watched keys is not forwarded to
+        // the coordinator, and only a transaction's first WATCH is redirected.
         if (isForCoordinator ? head.Watches is not null : !proxy.IsEnabled || (IsWatch(head) && !routing.IsFirstWatch))
             return false;
 
@@ -44,6 +46,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         string? address = SlotRefusal.AddressIn(refusal);
         state.Hops = address is null ? 0 : state.Hops + 1;
         bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
+        // After the deadline the client gets the refusal, or NoCoordinator if the request was for the coordinator.
         bool hasExpired = !isImmediate && Platform.TickCount >= state.Deadline;
         if (hasExpired && (!isForCoordinator || refusal.SequenceEqual(NoCoordinator)))
             return false;
@@ -93,18 +96,18 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             return;
         }
 
-        bool watches = IsWatch(head);
-        if (watches)
+        bool isWatch = IsWatch(head);
+        if (isWatch)
         {
             stream.Routing.WatchedAt = link;
-            stream.Watches = new WatchSet(); // the set that was sent to the first group is marked as changed
+            stream.Watches = new WatchSet(); // the first attempt has marked the old set dirty
             stream.Watches.OnWatchSent();
         }
 
-        ProxyTraits traits = (watches ? ProxyTraits.None : ProxyTraits.Writes)
+        ProxyTraits traits = (isWatch ? ProxyTraits.None : ProxyTraits.Writes)
             | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
         link.Send(stream, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
-            watches ? stream.Watches : null, head.Watches)]);
+            isWatch ? stream.Watches : null, head.Watches)]);
         link.Flush();
         if (stream.HasInputEnded)
             link.Notify(stream, ProxyNote.End); // the disconnection was reported before this session existed

@@ -3,8 +3,8 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Writes the reply that another group has sent, once all earlier requests of the client are answered. Apply thread
-/// only.
+/// Passes another group's reply to a relayed request on to the client, once the client's earlier requests are answered.
+/// Apply thread only.
 /// </summary>
 internal sealed class RelayedReplies(CommandContext context)
 {
@@ -17,7 +17,7 @@ internal sealed class RelayedReplies(CommandContext context)
         if (request.Command?.Has(CommandTraits.Watches) == true && remote is [(byte)'+', ..])
             stream.Watches?.OnWatchConfirmed();
 
-        // A blocking command answers null when its client has left.
+        // The other group ends a blocking command with a null reply when the client has disconnected.
         if (stream.HasInputEnded && request.MayBlock && remote.SequenceEqual(stream.NullReply))
             stream.HasLeftWhileBlocked = true;
 
@@ -31,30 +31,31 @@ internal sealed class RelayedReplies(CommandContext context)
     }
 
     /// <summary>
-    /// Writes the reply to EXEC. The other group has left placeholders for node-local commands, which run now on this
-    /// node. SELECT runs on both nodes, but on this node only if it has succeeded in the other group.
+    /// Writes the reply to EXEC. Queued commands that concern only this node or connection run now, and their replies
+    /// replace the other group's placeholders. SELECT (which has a <c>Handler</c>) has already run in the other group,
+    /// and is repeated here only if it succeeded.
     /// </summary>
     private void WriteTransaction(
-        RequestStream stream, IReadOnlyList<QueuedLocalCommand> parts, ReadOnlySpan<byte> remote, RespWriter reply)
+        RequestStream stream, IReadOnlyList<QueuedLocalCommand> locals, ReadOnlySpan<byte> remote, RespWriter reply)
     {
-        if (ReplyLength.ParseArrayHeader(remote) is not (int line, int items))
+        if (ReplyLength.ParseArrayHeader(remote) is not (int headerLength, int items))
         {
             reply.Raw(remote); // the transaction did not run
             return;
         }
 
         reply.ArrayHeader(items);
-        remote = remote[line..];
+        remote = remote[headerLength..];
         int next = 0;
         for (int position = 0; position < items; position++)
         {
             int length = ReplyLength.Measure(remote);
-            bool isLocal = next < parts.Count && parts[next].Position == position;
-            QueuedLocalCommand part = isLocal ? parts[next++] : default;
-            if (isLocal && (part.Command.Handler is null || remote[0] == '+'))
+            bool isLocal = next < locals.Count && locals[next].Position == position;
+            QueuedLocalCommand queued = isLocal ? locals[next++] : default;
+            if (isLocal && (queued.Command.Handler is null || remote[0] == '+'))
             {
-                _parser.Parse(part.Frame, out _);
-                stream.Client.ExecuteInTransaction(part.Command, _parser.Args(part.Frame), reply);
+                _parser.Parse(queued.Frame, out _);
+                stream.Client.ExecuteInTransaction(queued.Command, _parser.Args(queued.Frame), reply);
             }
             else
             {
@@ -66,8 +67,8 @@ internal sealed class RelayedReplies(CommandContext context)
     }
 
     /// <summary>
-    /// Invalidates the keys that the request has read. The other group does not track keys for this client, so the
-    /// client would never learn that a cached value has changed.
+    /// Client-side caching: invalidates the keys that the request has read, at once. The other group does not track
+    /// keys for this client, so the client would otherwise never learn that a cached value has changed.
     /// </summary>
     private void InvalidateReads(TrackingSession session, ReadOnlySpan<byte> payload)
     {

@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>What the router remembers about one client.</summary>
+/// <summary>One client's state for routing its requests to other shard groups.</summary>
 internal sealed class RoutingState
 {
     public ClientRoute? Route { get; set; }
@@ -10,19 +10,19 @@ internal sealed class RoutingState
 
     /// <summary>
     /// The link to which the client's WATCH was redirected, or null. Set on the apply thread before the WATCH is
-    /// answered, and reset when the first WATCH of the next transaction is staged.
+    /// answered, and reset when the first WATCH of the next transaction is routed.
     /// </summary>
     public ProxyLink? WatchedAt { get; set; }
 
-    /// <summary>Whether nothing was watched before the WATCH in flight.</summary>
+    /// <summary>Whether the WATCH in flight is the first of its transaction.</summary>
     public bool IsFirstWatch { get; set; }
 }
 
 /// <summary>A request that is being redirected.</summary>
-/// <param name="Number">Its number in the client's stream.</param>
+/// <param name="Number">Its sequence number among all requests of its client.</param>
 /// <param name="Deadline">The tick count at which retries end.</param>
 /// <param name="IsForCoordinator">
-/// Whether it changes metadata, and goes to the coordinator instead of a key's owner.
+/// Whether it changes cluster-wide state such as users, and so goes to the coordinator group instead of a key's owner.
 /// </param>
 internal sealed record RedirectState(long Number, long Deadline, bool IsForCoordinator)
 {

@@ -45,10 +45,12 @@ internal sealed class GroupLink : IDisposable
     /// <summary>Whether the group is unreachable.</summary>
     public bool IsGone { get; }
 
-    /// <summary>Whether the group was restored, and does not know its current slots yet.</summary>
+    /// <summary>Whether the group was restored from a backup, and does not know its current slots yet.</summary>
     public bool IsRestored { get; private set; }
 
-    /// <summary>The highest slot version that the group knows; 0 for release 0.1.0.</summary>
+    /// <summary>
+    /// The highest slot version (which orders the changes of a slot's owner) that the group knows; 0 for release 0.1.0.
+    /// </summary>
     public long HighestSlotVersion { get; private set; }
 
     public ShardGroup Group { get; private set; }
@@ -56,11 +58,11 @@ internal sealed class GroupLink : IDisposable
     /// <summary>The group's name in messages.</summary>
     public string Name => $"{Group.Id[..8]} ({Group.Address})";
 
-    /// <summary>Finds the groups of the given nodes, and all groups that those know.</summary>
+    /// <summary>Finds the groups of the given nodes, and all groups that these groups list.</summary>
     /// <param name="access">The login.</param>
     /// <param name="addresses">The given nodes.</param>
     /// <param name="allowsUnreachable">
-    /// Whether listed groups may be unreachable. A group without slots may always be unreachable.
+    /// Whether to tolerate a listed group that has slots and does not answer. One without slots is always tolerated.
     /// </param>
     /// <param name="found">Receives the groups.</param>
     /// <exception cref="IOException">A required group does not answer.</exception>
@@ -80,6 +82,7 @@ internal sealed class GroupLink : IDisposable
                 if (found.Exists(one => one.Group.Id == other.Id))
                     continue;
 
+                // A restored group has a new id. If found[i] still lists the old id, link it to the restored group.
                 if (found.Find(one => one.IsSuccessorOf(other.Id, found[i])) is { } successor)
                     found[i].LinkTo(successor);
                 else
@@ -119,6 +122,7 @@ internal sealed class GroupLink : IDisposable
                     ? " (set raft.sharding to yes on all nodes)" : ""));
         }
 
+        // The reply: revision, group, highest slot version, restored flag. Older releases omit the last items.
         _revision = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
         HighestSlotVersion = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
         IsRestored = reply.Items is [_, _, _, { Text: "1" }, ..];
@@ -147,8 +151,8 @@ internal sealed class GroupLink : IDisposable
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
 
-            // A request that is refused as outdated may still have taken effect: the reply to an earlier attempt was
-            // lost, or another group has sent the same table.
+            // Check the result even after an "outdated" refusal. The table may be in place already, because an earlier
+            // attempt succeeded and its reply was lost, or because another group has sent the same table.
             WaitFor(before, own);
             if (SlotRange.AreSame(Group.Ranges, own))
                 return null;
@@ -157,7 +161,7 @@ internal sealed class GroupLink : IDisposable
                 throw ConcurrentChange();
 
             if (!reply.IsError)
-                Thread.Sleep(RetryDelay); // its table is about to be updated by another group
+                Thread.Sleep(RetryDelay); // accepted but not in effect yet: another group is about to update the table
         }
     }
 
@@ -189,8 +193,8 @@ internal sealed class GroupLink : IDisposable
         .Select(group => group.With(SlotText.ParseRanges(group.Slots, SlotRole.Stable)));
 
     /// <summary>
-    /// Polls until the group has the old or the wanted slots. In between it may briefly have another group's older
-    /// table.
+    /// Polls until the group's slots equal <paramref name="before"/> or <paramref name="wanted"/>. They may briefly
+    /// equal neither, if another group has just sent it an older table.
     /// </summary>
     private void WaitFor(IReadOnlyList<SlotRange> before, IReadOnlyList<SlotRange> wanted)
     {

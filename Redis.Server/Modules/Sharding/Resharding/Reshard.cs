@@ -20,10 +20,12 @@ internal sealed class Reshard
     private readonly List<GroupLink> _groups;
     private readonly SlotPlan _plan;
     private readonly long _start = Stopwatch.GetTimestamp();
+
+    // The migration session id, which is new for each batch. The target refuses imports that carry another id.
     private long _session = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-    private long _reported;
-    private long _keys;
-    private int _slots;
+    private long _nextReportInterval;
+    private long _movedKeys;
+    private int _movedSlots;
 
     private Reshard(ReshardArguments arguments, List<GroupLink> groups, TextWriter output, CancellationToken stop)
     {
@@ -51,7 +53,8 @@ internal sealed class Reshard
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
             output.WriteLine(exception is IOException ? $"{arguments.Command} failed: {exception.Message}" : "stopped");
-            output.WriteLine("No key is lost. Run it again to continue, or \"reshard HOST:PORT --back\" to undo the unfinished move.");
+            output.WriteLine("No key is lost. Run it again to continue, or \"reshard HOST:PORT --back\" "
+                + "to undo the unfinished move.");
             return ExitCode.CommandFailed;
         }
         finally
@@ -61,18 +64,20 @@ internal sealed class Reshard
         }
     }
 
-    /// <summary>Waits until restored groups have caught up, and no two groups claim the same slot.</summary>
+    /// <summary>
+    /// Waits until groups that were restored from a backup know their slots, and no two groups claim the same slot.
+    /// </summary>
     private SlotPlan PlanOnceConverged()
     {
         while (true)
         {
-            bool isLast = Stopwatch.GetElapsedTime(_start) >= ConvergenceTimeout;
+            bool isLastAttempt = Stopwatch.GetElapsedTime(_start) >= ConvergenceTimeout;
             try
             {
                 if (_groups.Find(group => group.IsRestored) is not { } restored)
                     return new SlotPlan([.. _groups.Select(group => group.Group)]);
 
-                if (isLast)
+                if (isLastAttempt)
                 {
                     throw new IOException($"{restored.Name} was restored, and has not heard from all other groups. "
                         + "Start them, or send it RAFT.SHARDGROUP RESUME if they are lost");
@@ -80,7 +85,7 @@ internal sealed class Reshard
             }
             catch (FormatException exception)
             {
-                if (isLast)
+                if (isLastAttempt)
                     throw new IOException(exception.Message, exception);
             }
 
@@ -132,7 +137,8 @@ internal sealed class Reshard
             foreach (int group in Enumerable.Range(0, _groups.Count).Where(group => !_groups[group].IsGone))
                 SendTable(group);
 
-            Report($"done in {Stopwatch.GetElapsedTime(_start).TotalSeconds:0.0} s: {Counted(_keys, "key")} moved");
+            Report($"done in {Stopwatch.GetElapsedTime(_start).TotalSeconds:0.0} s: "
+                + $"{Counted(_movedKeys, "key")} moved");
         }
 
         foreach ((GroupLink group, int number) in _groups.Select((group, number) => (group, number)))
@@ -175,13 +181,14 @@ internal sealed class Reshard
         if (batch.From != SlotPlan.NoGroup)
             SendTable(batch.From);
 
-        _slots += batch.Slots.Count;
+        _movedSlots += batch.Slots.Count;
         ReportProgress();
     }
 
     /// <summary>
-    /// Reverses a migration. The source refuses while the target may hold outdated copies of some keys; the slots are
-    /// then drained to the target first.
+    /// Turns an unfinished migration around, so that its source becomes the importing group. The source refuses this
+    /// while the target may hold outdated copies of some keys. In that case all keys are first migrated to the target,
+    /// and the reversal is tried again.
     /// </summary>
     private void Revert(SlotBatch batch)
     {
@@ -237,7 +244,7 @@ internal sealed class Reshard
                 return;
 
             lastProgress = Stopwatch.GetTimestamp();
-            _keys += moved;
+            _movedKeys += moved;
             if (_arguments.KeysPerSecond > 0
                 && TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond) - Stopwatch.GetElapsedTime(start)
                     is { Ticks: > 0 } throttleDelay)
@@ -251,11 +258,11 @@ internal sealed class Reshard
 
     private void ReportProgress()
     {
-        if (Stopwatch.GetElapsedTime(_start) > _reported * ReportInterval)
+        if (Stopwatch.GetElapsedTime(_start) > _nextReportInterval * ReportInterval)
         {
-            _reported = (long)(Stopwatch.GetElapsedTime(_start) / ReportInterval) + 1;
-            Report($"{Counted(_slots, "slot")} and {Counted(_keys, "key")} moved, "
-                + $"{_keys / Stopwatch.GetElapsedTime(_start).TotalSeconds:0} keys a second");
+            _nextReportInterval = (long)(Stopwatch.GetElapsedTime(_start) / ReportInterval) + 1;
+            Report($"{Counted(_movedSlots, "slot")} and {Counted(_movedKeys, "key")} moved, "
+                + $"{_movedKeys / Stopwatch.GetElapsedTime(_start).TotalSeconds:0} keys a second");
         }
     }
 
