@@ -139,7 +139,8 @@ internal sealed class SimulatedMove(SimulatedGroup first, SimulatedGroup second,
     /// <summary>What RAFT.SCAN lists at the source.</summary>
     private IReadOnlyList<byte[]> Left()
     {
-        SlotScan scan = new(_source.State, _source.Keyspace, [(slot, slot)], int.MaxValue);
+        SlotScan scan = new(
+            _source.State, _source.Keyspace, [new SlotRange(slot, slot, SlotRole.Migrating, 0)], int.MaxValue);
         Expect(0L, scan.Next(0));
         return scan.Found;
     }

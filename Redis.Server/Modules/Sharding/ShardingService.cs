@@ -54,8 +54,30 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         Metadata.Tick();
     }
 
-    public Task OnBootstrappedAsync() =>
-        ShardFounding.RunAsync(_services.Host.Self, Proposals, State, _services.Options.Sharding);
+    /// <summary>
+    /// Gives a new cluster the slots of raft.slot-config through a log entry, so that changing the option later has no
+    /// effect. A cluster that is bootstrapped from another group's snapshot instead replaces that group in the table.
+    /// </summary>
+    /// <exception cref="StorageException">The entry could not be committed.</exception>
+    public async Task OnBootstrappedAsync()
+    {
+        string ownId = _services.Host.Self.ClusterId;
+        ShardWriter? entry = null;
+        if (State.Table is { } known)
+        {
+            if (known.Own.Id != ownId)
+                entry = new ShardWriter(ShardAction.AssignSuccessorId).Text(known.Own.Id).Text(ownId);
+        }
+        else
+        {
+            _ = SlotRanges.TryParse(_services.Options.Sharding.SlotConfig, out List<SlotRange> slots);
+            if (!ShardTable.ForSingleGroup(ownId, slots).IsSingleGroupWithAllSlots)
+                entry = new ShardWriter(ShardAction.Bootstrap).Text(ownId).Ranges(slots);
+        }
+
+        if (entry is not null && await Proposals.RunAsync(entry).ConfigureAwait(false) is { } failure)
+            throw new StorageException($"The cluster could not be given its slots: {failure}");
+    }
 
     public IConnectionRoute? RouteOf(ClientConnection client) =>
         _proxy.IsEnabled && _services.Host.Admission.State == NodeState.Up

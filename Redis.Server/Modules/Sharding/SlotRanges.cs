@@ -7,9 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal static class SlotRanges
 {
-    private const int Slots = 16384;
-
-    public static bool TryParse(string text, out List<(int First, int Last)> ranges)
+    public static bool TryParse(string text, out List<SlotRange> ranges)
     {
         ranges = [];
         if (text.Length == 0)
@@ -19,13 +17,13 @@ internal static class SlotRanges
             string[] ends = part.Split(':');
             if (ends.Length > 2 || !IsSlot(ends[0], out int first) || !IsSlot(ends[^1], out int last) || last < first)
                 return false;
-            ranges.Add((first, last));
+            ranges.Add(new SlotRange(first, last, SlotRole.Stable, 0));
         }
         return true;
     }
 
     /// <summary>Parses the syntax of RAFT.SCAN and reshard: "0-100,935".</summary>
-    public static bool TryParseDashed(string text, out List<(int First, int Last)> ranges)
+    public static bool TryParseDashed(string text, out List<SlotRange> ranges)
     {
         ranges = [];
         return text.Length > 0 && !text.Contains(':', StringComparison.Ordinal)
@@ -38,5 +36,5 @@ internal static class SlotRanges
 
     private static bool IsSlot(string text, out int slot) =>
         int.TryParse(text, NumberStyles.AllowLeadingWhite, CultureInfo.InvariantCulture, out slot)
-            && slot is >= 0 and < Slots;
+            && slot is >= 0 and < KeySlot.Count;
 }

@@ -27,7 +27,6 @@ internal static class ImportCommand
         if (ImportRequest.Read(args, out string error) is { } entry && refusal is null)
             return ShardCommands.Propose(client, entry);
 
-        reply.Error(error.Length > 0 ? error : "ERR not leader");
-        return true;
+        return ShardCommands.Fail(reply, error.Length > 0 ? error : "ERR not leader");
     }
 }

@@ -41,31 +41,22 @@ internal static class MigrateCommand
         if (!ShardCommands.IsLeader(client, reply))
             return true;
 
-        KeyMigration migration = client.Services.Sharding.Migration;
-        if (!TryParse(args, out List<byte[]> keys, out (string, string)? login, out string? error))
-        {
-            reply.Error(error!);
-        }
-        else if (!migration.TryBegin())
-        {
-            reply.Error(KeyMigration.BusyError);
-        }
-        else if (RefusalOf(client.Services.Sharding.State, keys) is { } refusal)
-        {
-            migration.End();
-            reply.Error(refusal);
-        }
-        else if (!keys.Exists(key => !client.Services.Databases[0].Peek(key).IsNone
-            || client.Services.Sharding.State.Moving.Includes(key)))
-        {
-            migration.End();
-            reply.BulkString("OK"u8);
-        }
-        else
-        {
-            return ShardCommands.Defer(client, MigrateAsync(migration, migration.Batches(keys), login));
-        }
+        if (Parse(args, out List<byte[]> keys, out (string, string)? login) is { } error)
+            return ShardCommands.Fail(reply, error);
 
+        KeyMigration migration = client.Services.Sharding.Migration;
+        if (!migration.TryBegin())
+            return ShardCommands.Fail(reply, KeyMigration.BusyError);
+
+        string? refusal = RefusalOf(client.Services.Sharding.State, keys);
+        if (refusal is null && keys.Exists(client.Services.Sharding.State.HasKeyToMigrate))
+            return ShardCommands.Defer(client, MigrateAsync(migration, migration.Batches(keys), login));
+
+        migration.End();
+        if (refusal is not null)
+            return ShardCommands.Fail(reply, refusal);
+
+        reply.BulkString("OK"u8);
         return true;
     }
 
@@ -82,13 +73,15 @@ internal static class MigrateCommand
         }
     }
 
-    private static bool TryParse(CommandArgs args, out List<byte[]> keys, out (string User, string Password)? login,
-        out string? error)
+    /// <summary>Returns null on success, or an error reply.</summary>
+    private static string? Parse(CommandArgs args, out List<byte[]> keys, out (string User, string Password)? login)
     {
         keys = [];
         login = null;
-        error = args[KeyAt].Length > 0 ? "ERR RedisRaft doesn't support old style single key migration" : null;
-        for (int i = FirstOption; i < args.Count && error is null; i++)
+        if (args[KeyAt].Length > 0)
+            return "ERR RedisRaft doesn't support old style single key migration";
+
+        for (int i = FirstOption; i < args.Count; i++)
         {
             int left = args.Count - i - 1;
             if (args.Is(i, "keys"u8))
@@ -100,7 +93,9 @@ internal static class MigrateCommand
             {
                 string? tooLong = args[i + 1].Length > MaxLoginLength ? "username" : args[i + 2].Length > MaxLoginLength
                     ? "password" : null;
-                error = tooLong is null ? null : $"ERR {tooLong} is too long: limited to 255 characters";
+                if (tooLong is not null)
+                    return $"ERR {tooLong} is too long: limited to 255 characters";
+
                 login = (ByteText.Decode(args[i + 1]), ByteText.Decode(args[i + 2]));
                 i += 2;
             }
@@ -110,12 +105,11 @@ internal static class MigrateCommand
             }
             else if (!args.Is(i, "copy"u8) && !args.Is(i, "replace"u8))
             {
-                error = "ERR syntax error";
+                return "ERR syntax error";
             }
         }
 
-        error ??= keys.Count == 0 ? "ERR Didn't provide any keys to migrate" : null;
-        return error is null;
+        return keys.Count == 0 ? "ERR Didn't provide any keys to migrate" : null;
     }
 
     /// <summary>The error reply if the keys cannot be migrated; otherwise null.</summary>
@@ -132,10 +126,8 @@ internal static class MigrateCommand
             return ShardState.NotMigratingError;
 
         ShardGroup? target = table.Owner(slot, SlotRole.Importing);
-        return table.Owner(slot, SlotRole.Stable) is { } stable
-            ? (stable == table.Own ? ShardState.NotMigratingError
-                : "ERR This RedisRaft cluster doesn't own these keys")
-            : table.Owner(slot, SlotRole.Migrating) != table.Own ? "ERR This RedisRaft cluster doesn't own these keys"
+        return table.Owner(slot, SlotRole.Stable) == table.Own ? ShardState.NotMigratingError
+            : table.Serving(slot) != table.Own ? "ERR This RedisRaft cluster doesn't own these keys"
             : target is null ? "ERR no RedisRaft cluster to import keys into"
             : target == table.Own ? "ERR trying to import keys into self RedisCluster"
             : null;

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
@@ -171,8 +170,8 @@ internal static class ShardGroupCommand
     {
         long after = 0;
         string[] numbers = words.Count > 2 ? words[2].Split('/') : [];
-        return numbers.Length is 1 or 2 && TryParse(numbers[0], out long revision)
-            && (numbers.Length == 1 || TryParse(numbers[1], out after))
+        return numbers.Length is 1 or 2 && ShardGroupParser.TryParseDigits(numbers[0], out long revision)
+            && (numbers.Length == 1 || ShardGroupParser.TryParseDigits(numbers[1], out after))
             ? Replace(client, [.. words[..2], .. words[3..]], revision, after, reply)
             : ShardCommands.Fail(reply, BadCount);
     }
@@ -183,7 +182,7 @@ internal static class ShardGroupCommand
         if (words.Count < 3)
             return ShardCommands.Fail(reply, WrongArity);
 
-        if (!TryParse(words[2], out long count) || count > MaxGroups)
+        if (!ShardGroupParser.TryParseDigits(words[2], out long count) || count > MaxGroups)
             return ShardCommands.Fail(reply, BadCount);
 
         ShardGroupParser parser = new(words, 3, 2);
@@ -231,7 +230,4 @@ internal static class ShardGroupCommand
         services.Logger.LogWarning("RAFT.SHARDGROUP LINK {Address}: {Reason}", address, reason);
         return $"ERR failed to connect to cluster for link, please check logs: {reason}";
     }
-
-    private static bool TryParse(string text, out long number) =>
-        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number);
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Numerics;
 using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
@@ -17,6 +18,9 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
 
     public bool IsAtEnd => position == words.Count;
 
+    public static bool TryParseDigits<T>(string text, out T number) where T : struct, INumberBase<T> =>
+        T.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number);
+
     /// <summary>Returns the next group, or null and an error reply.</summary>
     public ShardGroup? Read(out string error)
     {
@@ -26,9 +30,9 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
                 ? $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})"
             : !ConfigTokenizer.IsSingleWord(id)
                 ? $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})"
-            : !TryParseCount(words[position + 1], out ranges)
+            : !TryParseDigits(words[position + 1], out ranges)
                 ? $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})"
-            : !TryParseCount(words[position + 2], out nodes)
+            : !TryParseDigits(words[position + 2], out nodes)
                 ? $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})"
             : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3
                 ? ShardGroupCommand.WrongArity
@@ -61,15 +65,12 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
 
     private bool TryParseRange(out SlotRange range)
     {
-        bool isRange = TryParseCount(words[position], out int first) & TryParseCount(words[position + 1], out int last)
-            & TryParseCount(words[position + 2], out int role) &
-            long.TryParse(words[position + 3], NumberStyles.None, CultureInfo.InvariantCulture, out long session);
+        bool isRange = TryParseDigits(words[position], out int first)
+            & TryParseDigits(words[position + 1], out int last) & TryParseDigits(words[position + 2], out int role)
+            & TryParseDigits(words[position + 3], out long session);
         range = new SlotRange(first, last, (SlotRole)(role <= (int)SlotRole.Migrating ? role : 0), session);
         return isRange && range.IsValid;
     }
 
     private string ArgumentLabel(int word) => $"argv[{word - numberedFrom}]";
-
-    private static bool TryParseCount(string text, out int count) =>
-        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out count);
 }

@@ -10,12 +10,12 @@ namespace Redis.Server.Modules.Sharding;
 internal static class SlotMigration
 {
     public static bool Run(ClientConnection client, string slots, RespWriter reply) =>
-        !SlotRanges.TryParseDashed(slots, out List<(int First, int Last)> ranges)
+        !SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges)
             ? ShardCommands.Fail(reply, "ERR couldn't parse slots")
         : !client.Services.Sharding.Migration.TryBegin() ? ShardCommands.Fail(reply, KeyMigration.BusyError)
         : ShardCommands.Defer(client, RunAsync(client.Services, ranges));
 
-    private static async Task<Action<RespWriter>> RunAsync(ClientServices services, List<(int First, int Last)> ranges)
+    private static async Task<Action<RespWriter>> RunAsync(ClientServices services, List<SlotRange> ranges)
     {
         ShardingService sharding = services.Sharding;
         try
@@ -43,7 +43,7 @@ internal static class SlotMigration
     /// read barrier.
     /// </summary>
     private static async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(
-        ClientServices services, List<(int First, int Last)> ranges)
+        ClientServices services, List<SlotRange> ranges)
     {
         while (true)
         {
@@ -78,11 +78,10 @@ internal static class SlotMigration
     /// The migrating slots in the ranges that have the same target group and migration session id as the first such
     /// slot.
     /// </summary>
-    private static List<(int First, int Last)> Migrating(ShardTable table, List<(int First, int Last)> ranges)
+    private static List<SlotRange> Migrating(ShardTable table, List<SlotRange> ranges)
     {
         IEnumerable<int> slots = Enumerable.Range(0, KeySlot.Count)
-            .Where(slot => table.PlaceOf(slot) == SlotPlace.Migrating
-                && ranges.Exists(range => slot >= range.First && slot <= range.Last))
+            .Where(slot => table.PlaceOf(slot) == SlotPlace.Migrating && ranges.Exists(range => range.Includes(slot)))
             .GroupBy(slot => (table.Owner(slot, SlotRole.Importing)?.Id,
                 table.Own.RangeOf(slot, SlotRole.Migrating).Session))
             .FirstOrDefault() ?? Enumerable.Empty<int>();
@@ -90,6 +89,6 @@ internal static class SlotMigration
         foreach (int slot in slots)
             SlotRange.Add(joined, slot, SlotRole.Migrating, 0);
 
-        return [.. joined.Select(range => (range.First, range.Last))];
+        return joined;
     }
 }

@@ -14,7 +14,7 @@ internal static class SlotScanCommand
         if (!ShardCommands.IsLeader(client, reply))
             return true;
 
-        if (!SlotRanges.TryParseDashed(Encoding.Latin1.GetString(args[2]), out List<(int First, int Last)> ranges))
+        if (!SlotRanges.TryParseDashed(Encoding.Latin1.GetString(args[2]), out List<SlotRange> ranges))
             return ShardCommands.Fail(reply, "ERR couldn't parse slots");
 
         if (!Numbers.TryParseInteger(args[1], out long cursor) || cursor < 0)

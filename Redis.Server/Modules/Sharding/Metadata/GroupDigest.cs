@@ -35,16 +35,10 @@ internal sealed record GroupDigest(string Group)
 
     public static ShardWriter Write(ShardState state, ShardTable table, bool hasPosition)
     {
-        ShardWriter writer =
-            new ShardWriter().Text(table.Own.Id).Successors(table.Successors).Count(table.Groups.Count);
-        foreach (ShardGroup group in table.Groups)
-            writer.Text(group.Id).Entry(group.Version);
-
         Dictionary<string, long> stamps = state.Coordination.IsGossiping ? state.SharedItems.Stamps : [];
-        writer.Versions(table).Count(stamps.Count);
-        foreach ((string key, long stamp) in stamps)
-            writer.Text(key).Number(stamp);
-
+        ShardWriter writer = new ShardWriter().Text(table.Own.Id).Successors(table.Successors);
+        writer.List(table.Groups, group => writer.Text(group.Id).Entry(group.Version))
+            .Versions(table).NamedNumbers(stamps);
         return !hasPosition ? writer : writer.Position(state.Coordination.Position)
             .Flag(state.Coordination.IsGossiping).Flag(state.IsRestored).Flag(table.Own.ServesSlots)
             .Text(string.Join(' ', table.Groups.Where(group => group.Ranges.Count > 0).Select(group => group.Id)));

@@ -169,11 +169,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
             return WaitAsync((_idle = new Completion()).Task, untilCompare);
 
-        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(after)
-            .Count(batch.Count);
-        foreach (PublishedMessage message in batch)
-            entry.Bytes(message.Channel).Bytes(message.Message);
-
+        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(after);
+        entry.List(batch, message => entry.Bytes(message.Channel).Bytes(message.Message));
         return SendEntryAsync(client, entry, () => _sentMessages = after + batch.Count);
     }
 
@@ -231,7 +228,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
 
         ShardWriter entry = new ShardWriter(ShardAction.Gossip).Text(_state.Table!.Own.Id).Number(latest).Items(items);
         return SendEntryAsync(client, entry,
-            () => items.ForEach(item => Digest.Stamps[$"{(int)item.Kind}{item.Name}"] = item.Version));
+            () => items.ForEach(item => Digest.Stamps[SharedItems.KeyOf(item)] = item.Version));
     }
 
     private Task? Sync(RespClient client, ShardTable table)

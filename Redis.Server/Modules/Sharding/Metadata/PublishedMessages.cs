@@ -114,14 +114,8 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 
     public void Save(RdbExtras extras)
     {
-        if (Latest == 0 && _delivered.Count == 0)
-            return;
-
-        ShardWriter writer = new ShardWriter().Number(Latest).Count(_delivered.Count);
-        foreach ((string group, long number) in _delivered)
-            writer.Text(group).Number(number);
-
-        extras.Add(Field, writer.ToArray());
+        if (Latest != 0 || _delivered.Count > 0)
+            extras.Add(Field, new ShardWriter().Number(Latest).NamedNumbers(_delivered).ToArray());
     }
 
     public void Restore(RdbExtras extras)

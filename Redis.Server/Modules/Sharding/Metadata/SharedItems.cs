@@ -137,9 +137,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public string Merge(List<SharedItem> items, bool isOrdered)
     {
         string error = "";
-        foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item.Kind, item.Name), item.Version)))
+        foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item), item.Version)))
         {
-            _changes[KeyOf(item.Kind, item.Name)] = new Change(item.Version, 0, Repeats: 1);
+            _changes[KeyOf(item)] = new Change(item.Version, 0, Repeats: 1);
             error = Store(item) is { Length: > 0 } failure ? failure : error;
         }
 
@@ -161,7 +161,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     {
         Latest = version;
         IEnumerable<string> known = isComplete ? AllKeys.Where(key => !IsScript(key)) : [];
-        foreach (string key in known.Except(items.Select(item => KeyOf(item.Kind, item.Name))).ToArray())
+        foreach (string key in known.Except(items.Select(item => KeyOf(item))).ToArray())
         {
             _changes.Remove(key);
             if (KindOf(key) == SharedItemKind.User)
@@ -171,7 +171,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         }
 
         foreach (SharedItem item in items)
-            _changes[KeyOf(item.Kind, item.Name)] = new Change(OrderedStamp, item.Version, Repeats: 0);
+            _changes[KeyOf(item)] = new Change(OrderedStamp, item.Version, Repeats: 0);
 
         // Old libraries are deleted first, because a function may have moved from one to another.
         items.RemoveAll(item => item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true);
@@ -180,6 +180,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
         return items.Aggregate("", (error, item) => Store(item) is { Length: > 0 } failure ? failure : error);
     }
+
+    public static string KeyOf(SharedItem item) => KeyOf(item.Kind, item.Name);
 
     public void Clear()
     {

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 /// keyspace has an index of keys by slot, a cursor holds the slot + 1 in its upper 32 bits, and the number of keys left
 /// in that slot in its lower 32 bits. A nonzero cursor below 2^32 is an ordinary SCAN cursor over the whole keyspace.
 /// </summary>
-internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int First, int Last)> ranges, int size)
+internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRange> ranges, int size)
 {
     private const int SlotShift = 32;
 
@@ -80,5 +80,5 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<(int Fi
             _found.Add(keyspace.KeyAt(entry).ToArray());
     }
 
-    private bool Includes(int slot) => ranges.Exists(range => slot >= range.First && slot <= range.Last);
+    private bool Includes(int slot) => ranges.Exists(range => range.Includes(slot));
 }

@@ -10,7 +10,7 @@ internal sealed class TokenMigration(ClientServices services)
     private const int MaxBatchBytes = 256 * 1024;
 
     /// <summary>Returns null once the target has stored the replies, or an error reply.</summary>
-    public async Task<string?> RunAsync(ShardGroup target, IReadOnlyList<(int First, int Last)> slots)
+    public async Task<string?> RunAsync(ShardGroup target, IReadOnlyList<SlotRange> slots)
     {
         using ImportLink link = new(services.Host.NodeClient, login: null, services.Options.Raft.ConnectionTimeout);
         using MemoryStream batch = new();
@@ -30,15 +30,14 @@ internal sealed class TokenMigration(ClientServices services)
         return null;
     }
 
-    private static void Collect(ReadOnlySpan<byte> block, IReadOnlyList<(int First, int Last)> slots,
-        MemoryStream batch)
+    private static void Collect(ReadOnlySpan<byte> block, IReadOnlyList<SlotRange> slots, MemoryStream batch)
     {
         while (!block.IsEmpty)
         {
             StoredReply stored = StoredReplies.ReadFirst(block);
-            foreach ((int first, int last) in slots)
+            foreach (SlotRange range in slots)
             {
-                if (stored.Slot >= first && stored.Slot <= last)
+                if (range.Includes(stored.Slot))
                     batch.Write(block[..stored.Length]);
             }
 

@@ -8,17 +8,12 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, ShardState state)
 {
     /// <summary>Returns null once the entry is applied, or an error reply.</summary>
-    public Task<string?> RunAsync(ShardWriter entry) => RunAsync(entry, static _ => { });
-
-    /// <summary>Returns null once the entry is applied, or an error reply.</summary>
     /// <param name="entry">The entry.</param>
     /// <param name="applied">Called on the apply thread after success, before the next entry is applied.</param>
-    public async Task<string?> RunAsync(ShardWriter entry, Action<EntryId> applied)
+    public async Task<string?> RunAsync(ShardWriter entry, Action<EntryId>? applied = null)
     {
         if (self.GroupVersion < GroupVersion.Shards)
-        {
             return "ERR sharding needs a newer release on all nodes of the group: INFO raft shows their versions";
-        }
 
         byte[] payload = entry.ToArray();
         EntryId id = default;
@@ -38,7 +33,7 @@ internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, Sh
             string? refusal = fate != ProposalFate.Committed ? "TIMEOUT not committed yet" : state.Refusal.Length > 0
                 ? state.Refusal : null;
             if (refusal is null)
-                applied(id);
+                applied?.Invoke(id);
 
             done.SetResult(refusal);
         }

@@ -151,6 +151,9 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Begins to copy a large value as of the last entry. Null if it is absent or cannot be split.</summary>
     public LiveCopy? BeginCopy(byte[] key) => LiveCopy.TryBegin(_context, key);
 
+    /// <summary>Whether the key exists here, or the target group may have a copy that must be deleted.</summary>
+    public bool HasKeyToMigrate(byte[] key) => !Keyspace.Peek(key).IsNone || Moving.Includes(key);
+
     public void Save(RdbExtras extras)
     {
         if (_table is null && Revision == 0)
@@ -413,7 +416,7 @@ internal sealed class ShardState : ISnapshotPart
         if (!keys.TrueForAll(key => _table?.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating))
             return NotMigratingError;
 
-        foreach (byte[] key in keys.Where(key => !Keyspace.Peek(key).IsNone || Moving.Includes(key)))
+        foreach (byte[] key in keys.Where(HasKeyToMigrate))
             mark(key);
 
         return "";

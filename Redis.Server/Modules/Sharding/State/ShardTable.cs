@@ -24,8 +24,6 @@ internal enum SlotPlace : byte
 /// <summary>An immutable table of the groups, their slots, and the slots' versions.</summary>
 internal sealed class ShardTable : ITopology
 {
-    private const string ValidationError = "ERR Unable to validate shard groups: ";
-
     private readonly List<ShardGroup> _groups;
     private readonly SlotOwners _owners;
     private readonly int _own;
@@ -78,21 +76,16 @@ internal sealed class ShardTable : ITopology
     public static ShardTable? TryCreate(string ownId, List<ShardGroup> groups, out string error)
     {
         SlotOwners owners = new();
-        error = groups.DistinctBy(group => group.Id).Count() < groups.Count
-            ? $"{ValidationError}a shard group is listed twice" : "";
-        for (int i = 0; i < groups.Count && error.Length == 0; i++)
+        string? conflict =
+            groups.DistinctBy(group => group.Id).Count() < groups.Count ? "a shard group is listed twice" : null;
+        for (int i = 0; i < groups.Count; i++)
         {
             foreach (SlotRange range in groups[i].Ranges)
-            {
-                if (owners.Claim(i + 1, range, mayEndMove: false) is { } reason)
-                {
-                    error = ValidationError + reason;
-                    break;
-                }
-            }
+                conflict ??= owners.Claim(i + 1, range, mayEndMove: false);
         }
 
-        return error.Length == 0 ? new ShardTable(ownId, groups, owners) : null;
+        error = conflict is null ? "" : $"ERR Unable to validate shard groups: {conflict}";
+        return conflict is null ? new ShardTable(ownId, groups, owners) : null;
     }
 
     /// <summary>For ADD: this table with one more group, or null and an error reply if its slots are taken.</summary>
@@ -159,8 +152,8 @@ internal sealed class ShardTable : ITopology
     /// The <see cref="VersionStamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's table
     /// and 0 in other tables, so that the owner's table wins.
     /// </summary>
-    public long VersionOf(int slot) => _owners.Versions[slot] is not 0 and long version ? version
-        : PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating ? 1 : 0;
+    public long VersionOf(int slot) =>
+        _owners.Versions[slot] is not 0 and long version ? version : Serves(slot) ? 1 : 0;
 
     public bool Serves(int slot) => PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating;
 

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Numerics;
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
@@ -101,25 +102,11 @@ internal sealed class ShardWriter
     /// <summary>For a RESP reply, which <see cref="RespClient"/> reads as text.</summary>
     public string ToBase64() => Convert.ToBase64String(_bytes.WrittenSpan);
 
-    public ShardWriter Byte(byte value)
-    {
-        _bytes.Write([value]);
-        return this;
-    }
+    public ShardWriter Byte(byte value) => Integer(value);
 
-    public ShardWriter Count(int value)
-    {
-        new PayloadWriter(_bytes.GetSpan(sizeof(int))).Put(value);
-        _bytes.Advance(sizeof(int));
-        return this;
-    }
+    public ShardWriter Count(int value) => Integer(value);
 
-    public ShardWriter Number(long value)
-    {
-        new PayloadWriter(_bytes.GetSpan(sizeof(long))).Put(value);
-        _bytes.Advance(sizeof(long));
-        return this;
-    }
+    public ShardWriter Number(long value) => Integer(value);
 
     public ShardWriter Entry(EntryId value) => Number(value.Term).Number(value.Index);
 
@@ -160,6 +147,9 @@ internal sealed class ShardWriter
     public ShardWriter Successors(IReadOnlyDictionary<string, string> successors) =>
         List(successors, pair => Text(pair.Key).Text(pair.Value));
 
+    public ShardWriter NamedNumbers(IReadOnlyCollection<KeyValuePair<string, long>> numbers) =>
+        List(numbers, pair => Text(pair.Key).Number(pair.Value));
+
     /// <summary>The slots' versions, run-length encoded.</summary>
     public ShardWriter Versions(ShardTable table)
     {
@@ -178,9 +168,16 @@ internal sealed class ShardWriter
     public ShardWriter Table(ShardTable table) =>
         Text(table.Own.Id).Groups(table.Groups).Versions(table).Successors(table.Successors);
 
+    public ShardWriter List<T>(IReadOnlyCollection<T> items, Func<T, ShardWriter> write) =>
+        items.Aggregate(Count(items.Count), (_, item) => write(item));
+
+    private ShardWriter Integer<T>(T value) where T : IBinaryInteger<T>
+    {
+        _ = value.TryWriteLittleEndian(_bytes.GetSpan(value.GetByteCount()), out int length);
+        _bytes.Advance(length);
+        return this;
+    }
+
     private ShardWriter PositionAlone(MetadataPosition value) => Text(value.Lineage).Text(value.Branch)
         .Number(value.Epoch).Text(value.Author).Number(value.Version).Text(value.Coordinator);
-
-    private ShardWriter List<T>(IReadOnlyCollection<T> items, Func<T, ShardWriter> write) =>
-        items.Aggregate(Count(items.Count), (_, item) => write(item));
 }

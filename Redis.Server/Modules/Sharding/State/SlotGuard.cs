@@ -29,8 +29,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private readonly List<KeyPosition> _found = [];
     private readonly List<byte[]> _declared = [];
     private int _slot;
-    private int _presentKeys;
-    private int _absentKeys;
+    private bool _hasPresentKey;
+    private bool _hasAbsentKey;
     private bool _isCrossSlot;
     private bool _isAsking;
     private bool _writes;
@@ -149,11 +149,11 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     }
 
     private static string Redirection(ShardTable table, int slot) => table.Serving(slot) is { Address: { } address }
-        ? $"MOVED {slot} {Plain(address)}" : "CLUSTERDOWN Hash slot is not served";
+        ? $"MOVED {slot} {HostPort.WithoutBrackets(address)}" : "CLUSTERDOWN Hash slot is not served";
 
     private void Reset(bool isAsking)
     {
-        (_slot, _presentKeys, _absentKeys) = (None, 0, 0);
+        (_slot, _hasPresentKey, _hasAbsentKey) = (None, false, false);
         (_isCrossSlot, _isAsking, _writes, _writesLockedKey) = (false, isAsking, false, false);
         _kinds = CommandKinds.None;
         _declared.Clear();
@@ -181,8 +181,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
                 continue;
 
             bool isPresent = (position.Flags & KeyFlags.NotKey) != 0 || IsPresent(key);
-            _presentKeys += isPresent ? 1 : 0;
-            _absentKeys += isPresent ? 0 : 1;
+            _hasPresentKey |= isPresent;
+            _hasAbsentKey |= !isPresent;
             _writesLockedKey |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
             if (command.Has(CommandFlags.NoMandatoryKeys))
                 _declared.Add(key.ToArray()); // a script may delete a declared key and create it again
@@ -243,17 +243,16 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private string? RefusalForMigratingSlot()
     {
-        if (_writesLockedKey || (_presentKeys > 0 && _absentKeys > 0))
+        if (_writesLockedKey || (_hasPresentKey && _hasAbsentKey))
             return TryAgain;
 
-        return _absentKeys == 0 ? null
-            : Table.Owner(_slot, SlotRole.Importing) is { Address: { } address } ? $"ASK {_slot} {Plain(address)}"
+        return !_hasAbsentKey ? null
+            : Table.Owner(_slot, SlotRole.Importing) is { Address: { } address }
+                ? $"ASK {_slot} {HostPort.WithoutBrackets(address)}"
             : "ERR no importing shard group to ask";
     }
 
     private static bool IsScriptLoad(Command command) => command is { IsForAllGroups: true, FullName: "script|load" };
-
-    private static string Plain(string address) => HostPort.WithoutBrackets(address);
 
     private bool IsPresent(ReadOnlySpan<byte> key) => !context.Keyspace.Peek(key).IsNone || state.Moving.Includes(key);
 

@@ -3,24 +3,13 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// For each slot and role, the number of the group that has it. Groups are numbered from 1, and 0 means none.
 /// </summary>
-internal sealed class SlotOwners
+/// <param name="original">The instance to copy; null to begin without owners.</param>
+internal sealed class SlotOwners(SlotOwners? original = null)
 {
-    private readonly ushort[] _stable = new ushort[KeySlot.Count];
-    private readonly ushort[] _importing = new ushort[KeySlot.Count];
-    private readonly ushort[] _migrating = new ushort[KeySlot.Count];
-    private readonly long[] _versions = new long[KeySlot.Count];
-
-    public SlotOwners()
-    {
-    }
-
-    public SlotOwners(SlotOwners other)
-    {
-        other._stable.CopyTo(_stable, 0);
-        other._importing.CopyTo(_importing, 0);
-        other._migrating.CopyTo(_migrating, 0);
-        other._versions.CopyTo(_versions, 0);
-    }
+    private readonly ushort[] _stable = original?._stable.ToArray() ?? new ushort[KeySlot.Count];
+    private readonly ushort[] _importing = original?._importing.ToArray() ?? new ushort[KeySlot.Count];
+    private readonly ushort[] _migrating = original?._migrating.ToArray() ?? new ushort[KeySlot.Count];
+    private readonly long[] _versions = original?._versions.ToArray() ?? new long[KeySlot.Count];
 
     /// <summary>The <see cref="VersionStamp"/> of each slot's last change; 0 if it has none.</summary>
     public Span<long> Versions => _versions;
