@@ -12,7 +12,7 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
 
     public override void AddOptions(ServerOptions options) => _ = options.Sharding;
 
-    /// <summary>Clients of a sharded cluster expect redirections, as from Redis Cluster.</summary>
+    /// <summary>With sharding, followers redirect clients by default, as Redis Cluster does.</summary>
     public override void OnOptionsLoaded(ServerOptions options) =>
         options.Raft.SetDefaultFollowerProxy(!options.Sharding.IsEnabled);
 

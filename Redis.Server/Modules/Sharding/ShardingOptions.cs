@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>The module's rows of the option table.</summary>
+/// <summary>The configuration options of the sharding module.</summary>
 internal sealed class ShardingOptions(OptionTable table)
 {
     private readonly YesNoOption _isEnabled = table.BeginSection(OptionSection.Raft).Add(new YesNoOption(

@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Composes the module's per-node objects, and connects them to the node's hooks.</summary>
+/// <summary>Creates a node's sharding objects, and forwards the node's calls to them.</summary>
 internal sealed class ShardingService : IShardRouter, IModuleService
 {
     private readonly ClientServices _services;

@@ -2,9 +2,7 @@ using System.Globalization;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// Parses the hash slot ranges of raft.slot-config, such as "0:8191,9000". An empty text means no slots.
-/// </summary>
+/// <summary>Parses hash slot ranges such as "0:8191,9000", with the stable role. An empty text means none.</summary>
 internal static class SlotRanges
 {
     public static bool TryParse(string text, out List<SlotRange> ranges)

@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal static class CoordinatorCommands
 {
-    /// <summary>COORDINATOR: the coordinator's id or null, the epoch, and this group's metadata version.</summary>
+    /// <summary>COORDINATOR: the coordinator's id or null, its epoch (term), and the metadata version here.</summary>
     public static bool Show(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
     {
         ShardState state = client.Services.Sharding.State;
@@ -45,8 +45,8 @@ internal static class CoordinatorCommands
     }
 
     /// <summary>
-    /// TAKEOVER address: makes this group the coordinator, and lets its metadata replace the diverged metadata of the
-    /// group at that address, once the two groups are linked.
+    /// TAKEOVER address: resolves a conflict with the group at that address, whose metadata has diverged from this
+    /// group's. This group becomes the coordinator, and overwrites the other's metadata once the two are linked.
     /// </summary>
     public static async Task<string?> SupersedeAsync(ShardingService sharding, string ownId, string address)
     {
@@ -64,10 +64,11 @@ internal static class CoordinatorCommands
         ShardState state = sharding.State;
         MetadataPosition own = state.Coordination.Position;
         if (!state.HasOthers || state.Coordination.IsCoordinator)
-            return null;
+            return null; // this group already orders its own changes
 
-        // A metadata change is acknowledged once all groups with slots have it, so only such a group can take over
-        // without losing one. A migrating slot does not count, because its target may have ended the migration.
+        // A metadata change is acknowledged only after every group with slots has stored it. So a group with slots has
+        // all acknowledged changes, and may take over. Its slots must be stable: if they are all migrating, their
+        // targets may already own them, and the coordinator may have stopped waiting for this group.
         ShardGroup group = state.Table!.Own;
         if (state.IsRestored || !own.IsOrdered || !group.HasStableSlots)
         {
@@ -76,6 +77,8 @@ internal static class CoordinatorCommands
         }
 
         GroupDigest[] digests = await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
+        // Refuse if the coordinator still answers, or if another group has later metadata. Otherwise begin an epoch
+        // above every epoch that the other groups report.
         return digests.Any(digest => digest.Group == own.Coordinator)
                 ? $"ERR the coordinator {own.Coordinator} answers: send it RAFT.SHARDGROUP HANDOVER"
             : digests.Any(digest =>

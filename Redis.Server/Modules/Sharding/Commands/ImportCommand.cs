@@ -9,22 +9,23 @@ internal static class ImportCommand
     private static bool Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         IConsensus consensus = client.Services.Host.Consensus;
-        byte[]? refusal = consensus.RefusalUnlessLeader();
-        if (refusal is not null && !consensus.IsStarted)
+        byte[]? notLeader = consensus.RefusalUnlessLeader();
+        // A node whose Raft has not started gives its usual refusal. A follower answers "ERR not leader" below.
+        if (notLeader is not null && !consensus.IsStarted)
         {
-            reply.Raw(refusal);
+            reply.Raw(notLeader);
             return true;
         }
 
         // Refuse when out of memory, as Redis does for RESTORE. The keys stay in the source group, which reports the
         // error.
-        if (refusal is null && client.Services.IsOutOfMemory)
+        if (notLeader is null && client.Services.IsOutOfMemory)
         {
             reply.Raw(Gate.OutOfMemory);
             return true;
         }
 
-        if (ImportRequest.Read(args, out string error) is { } entry && refusal is null)
+        if (ImportRequest.Read(args, out string error) is { } entry && notLeader is null)
             return ShardCommands.Propose(client, entry);
 
         return ShardCommands.Fail(reply, error.Length > 0 ? error : "ERR not leader");

@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal static class MigrateCommand
 {
-    private const int KeyAt = 3;
+    private const int SingleKeyIndex = 3;
     private const int FirstOption = 6;
     private const int MaxLoginLength = 255;
     private const KeyFlags MigratedKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
@@ -14,12 +14,12 @@ internal static class MigrateCommand
     public static Command Row { get; } = new LocalCommand(
         "migrate", -6, CommandFlags.Write | CommandFlags.MovableKeys, AclCategories.Keyspace | AclCategories.Dangerous,
         Run,
-        Keys.At(KeyAt, MigratedKeyFlags),
+        Keys.At(SingleKeyIndex, MigratedKeyFlags),
         Keys.RangeAfterKeyword("KEYS", -2, -1, MigratedKeyFlags | KeyFlags.Incomplete))
     { IsForbiddenInMulti = true, KeyParser = ParseKeys };
 
     /// <summary>
-    /// Finds the key arguments: the single key, which is empty if KEYS is used, and the keys after KEYS.
+    /// Finds the keys after KEYS, and the single-key argument unless it is just an empty placeholder.
     /// </summary>
     private static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
@@ -27,8 +27,8 @@ internal static class MigrateCommand
         while (option < args.Count && !args.Is(option, "keys"u8))
             option += args.Is(option, "auth2"u8) ? 3 : args.Is(option, "auth"u8) ? 2 : 1;
 
-        if (option + 1 >= args.Count || !args[KeyAt].IsEmpty)
-            keys.Add(new KeyPosition(KeyAt, MigratedKeyFlags));
+        if (option + 1 >= args.Count || !args[SingleKeyIndex].IsEmpty)
+            keys.Add(new KeyPosition(SingleKeyIndex, MigratedKeyFlags));
 
         for (int i = option + 1; i < args.Count; i++)
             keys.Add(new KeyPosition(i, MigratedKeyFlags));
@@ -78,7 +78,7 @@ internal static class MigrateCommand
     {
         keys = [];
         login = null;
-        if (args[KeyAt].Length > 0)
+        if (args[SingleKeyIndex].Length > 0)
             return "ERR RedisRaft doesn't support old style single key migration";
 
         for (int i = FirstOption; i < args.Count; i++)

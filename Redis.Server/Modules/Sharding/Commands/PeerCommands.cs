@@ -6,8 +6,8 @@ internal static class PeerCommands
     private const string Invalid = "ERR invalid shard group message";
 
     /// <summary>
-    /// HEARD group: replies with the sequence number of the last message that was delivered from that group, so that
-    /// the sender resumes after it. The second element of the reply is unused, and always -1.
+    /// HEARD group: replies with the sequence number of the last pub/sub message that was delivered from that group, or
+    /// -1. The sender resumes after that message. The second element of the reply is unused, and always -1.
     /// </summary>
     public static bool Heard(ClientConnection client, List<string> words, RespWriter reply)
     {
@@ -22,9 +22,9 @@ internal static class PeerCommands
     }
 
     /// <summary>
-    /// KNOWN: replies with the versions of this group's shared state (<see cref="GroupDigest"/>). A restored or joining
-    /// group starts to serve its slots based on this reply, so a read barrier keeps a deposed leader from sending stale
-    /// versions.
+    /// KNOWN: replies with the versions of this group's slot table and metadata (<see cref="GroupDigest"/>). A restored
+    /// or joining group uses this reply to decide that it has caught up. So the reply follows a read barrier, which
+    /// keeps a deposed leader from sending stale versions.
     /// </summary>
     public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
     {
@@ -45,8 +45,8 @@ internal static class PeerCommands
             new ShardWriter().Items(client.Services.Sharding.State.SharedItems.ExportForMerge()).ToBase64()));
 
     /// <summary>
-    /// AWAIT position: a follower asks its leader to wait until all groups have the metadata changes up to a position.
-    /// The reply names the groups that still lack them.
+    /// AWAIT position: a follower asks its leader to wait until all groups have the changes of users and functions up
+    /// to that position. The reply names the groups that still lack them at the timeout.
     /// </summary>
     public static bool Await(ClientConnection client, List<string> words, RespWriter reply)
     {
@@ -62,14 +62,17 @@ internal static class PeerCommands
     }
 
     /// <summary>TELL entry: commits, in this group's log, an entry that another group has sent.</summary>
-    public static bool Tell(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        args.Count != 3 || SenderOf(args[2], client.Services.Context.Version) is not { } group
-            ? ShardCommands.Fail(reply, Invalid)
+    public static bool Tell(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (args.Count != 3 || SenderOf(args[2], client.Services.Context.Version) is not { } group)
+            return ShardCommands.Fail(reply, Invalid);
+
         // Refuse a sender that is not in the table of groups. It may be a clone of a group, or a new group that this
         // one has not learned of yet.
-        : client.Services.Sharding.State.Table?.Find(group) is null
+        return client.Services.Sharding.State.Table?.Find(group) is null
             ? ShardCommands.Fail(reply, $"TRYAGAIN shard group {group} is not known here")
-        : ShardCommands.Propose(client, new ShardWriter(args[2]));
+            : ShardCommands.Propose(client, new ShardWriter(args[2]));
+    }
 
     /// <summary>
     /// Parses the whole entry, so that nothing malformed enters the log. Returns the id of the sending group, or null

@@ -59,7 +59,7 @@ internal static class ShardGroupCommand
             ("TIME", _) =>
                 services.SlotQueryBarrier.Answer(client, reply, answer => answer.Integer(services.Host.NextEntryTime)),
             ("ADD", _) => Add(client, words, reply),
-            ("REPLACE", _) => Replace(client, words, revision: null, after: 0, reply),
+            ("REPLACE", _) => Replace(client, words, revision: null, versionToExceed: 0, reply),
             ("REPLACEIF", _) => ReplaceIf(client, words, reply),
             ("LINK" or "TAKEOVER", 3) when !HostPort.TryParse(words[2], out _, out _) =>
                 ShardCommands.Fail(reply, "ERR invalid address/port specified"),
@@ -128,9 +128,9 @@ internal static class ShardGroupCommand
 
     /// <summary>
     /// HOLD: pauses key migration for a backup, and returns a token and the reply of GET. If two calls return the same
-    /// token, the slots have not changed and no migration has begun in between. While slots migrate, the token includes
-    /// the term and this node's count of started migrations. That suffices because only a leader migrates keys, and a
-    /// term has one leader.
+    /// token, the slots have not changed and no MIGRATE has begun in between. The token is the revision of the slots.
+    /// While slots are migrating, it also has the term and the number of MIGRATE calls that this node has begun. One
+    /// node's count is enough, because only the term's leader migrates keys.
     /// </summary>
     private static bool Hold(ClientConnection client, RespWriter reply)
     {
@@ -168,16 +168,16 @@ internal static class ShardGroupCommand
     /// </summary>
     private static bool ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {
-        long after = 0;
+        long versionToExceed = 0;
         string[] numbers = words.Count > 2 ? words[2].Split('/') : [];
         return numbers.Length is 1 or 2 && ShardGroupParser.TryParseDigits(numbers[0], out long revision)
-            && (numbers.Length == 1 || ShardGroupParser.TryParseDigits(numbers[1], out after))
-            ? Replace(client, [.. words[..2], .. words[3..]], revision, after, reply)
+            && (numbers.Length == 1 || ShardGroupParser.TryParseDigits(numbers[1], out versionToExceed))
+            ? Replace(client, [.. words[..2], .. words[3..]], revision, versionToExceed, reply)
             : ShardCommands.Fail(reply, BadCount);
     }
 
     private static bool Replace(
-        ClientConnection client, List<string> words, long? revision, long after, RespWriter reply)
+        ClientConnection client, List<string> words, long? revision, long versionToExceed, RespWriter reply)
     {
         if (words.Count < 3)
             return ShardCommands.Fail(reply, WrongArity);
@@ -215,7 +215,7 @@ internal static class ShardGroupCommand
         {
             long next = 0;
             ShardWriter entry = new ShardWriter(ShardAction.ReplaceIf).Number(expected)
-                .Text(ownId).Groups(groups).Number(after);
+                .Text(ownId).Groups(groups).Number(versionToExceed);
             return await sharding.Proposals.RunAsync(entry, _ => next = sharding.State.Revision).ConfigureAwait(false)
                 is { } failure ? answer => answer.Error(failure) : answer => answer.Integer(next);
         }

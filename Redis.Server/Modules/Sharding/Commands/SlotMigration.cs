@@ -24,7 +24,7 @@ internal static class SlotMigration
             int count = batches.Sum(batch => batch.Keys.Count);
             failure ??= await sharding.Migration.RunAsync(batches, login: null).ConfigureAwait(false);
             if (failure is null && count == 0 && sharding.State.Table is { } table
-                && Migrating(table, ranges) is [var first, ..] slots
+                && NextMigratingSlots(table, ranges) is [var first, ..] slots
                 && table.Owner(first.First, SlotRole.Importing) is { } target)
             {
                 failure = await new TokenMigration(services).RunAsync(target, slots).ConfigureAwait(false);
@@ -65,7 +65,7 @@ internal static class SlotMigration
             if (state.MigrationRefusal is { } refusal)
                 return ([], refusal);
 
-            if (state.Table is not { } table || Migrating(table, ranges) is not [_, ..] slots)
+            if (state.Table is not { } table || NextMigratingSlots(table, ranges) is not [_, ..] slots)
                 return ([], ShardState.NotMigratingError);
 
             SlotScan scan = new(state, services.Databases[0], slots, services.Options.Sharding.ScanSize);
@@ -75,10 +75,10 @@ internal static class SlotMigration
     }
 
     /// <summary>
-    /// The migrating slots in the ranges that have the same target group and migration session id as the first such
-    /// slot.
+    /// Finds the first migrating slot in the ranges, and returns it with all others in the ranges that have the same
+    /// target group and migration session.
     /// </summary>
-    private static List<SlotRange> Migrating(ShardTable table, List<SlotRange> ranges)
+    private static List<SlotRange> NextMigratingSlots(ShardTable table, List<SlotRange> ranges)
     {
         IEnumerable<int> slots = Enumerable.Range(0, KeySlot.Count)
             .Where(slot => table.PlaceOf(slot) == SlotPlace.Migrating && ranges.Exists(range => range.Includes(slot)))

@@ -17,9 +17,10 @@ namespace Redis.Server.Modules.Sharding;
 /// never outranks a takeover.
 /// </para>
 /// <para>
-/// That argument fails once an operator removes a group that has slots, because both sides of such a split can then
-/// acknowledge changes. So a coordinator begins a new <see cref="MetadataPosition.Branch"/> before it acknowledges a
-/// change without the removed group. If both sides have done so, an operator must choose which one is kept.
+/// This guarantee ends when an operator removes a group that has slots, because both sides of such a split can then
+/// acknowledge changes. So before a coordinator acknowledges a change without the removed group, it begins a new branch
+/// of the history (<see cref="MetadataPosition.Branch"/>). If both sides have begun a branch, neither overwrites the
+/// other until an operator chooses.
 /// </para>
 /// <para>
 /// Release 0.2.0 has no coordinator: its groups gossip changes, and the later timestamp wins. A newer group also
@@ -45,7 +46,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     // This group's id as of the last change of the slot table. A group that is alone with all slots has no table.
     private string _ownId = "";
 
-    /// <summary>Whether a group with slots was removed, and no branch has been begun for that yet. Stored.</summary>
+    /// <summary>Whether a group with slots was removed, and no branch was begun since. Stored in snapshots.</summary>
     private enum Split : byte
     {
         None = 0,
@@ -149,7 +150,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         _ownId = next.Own.Id;
         if (!state.HasOthers && (!IsOrdered || next.Own.Ranges.Count == 0))
         {
-            // Without slots, the group gives up its history, and yields to any cluster that it joins.
+            // The group is alone, and has no slots or never had a coordinator. It discards its history, so that the
+            // metadata of any cluster that it joins wins.
             (_epoch, _split) = (MetadataPosition.None, Split.None);
             state.SharedItems.Clear();
         }
@@ -161,8 +163,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             if (splits)
                 _split = isStale || _split == Split.WhileStale ? Split.WhileStale : Split.WhileCurrent;
 
-            // A coordinator branches at once, because changes that were waiting for the removed group are now
-            // acknowledged. Other groups wait for their first change, so that an idle side can rejoin without conflict.
+            // A coordinator branches at once, because it now acknowledges the changes that were waiting for the removed
+            // group. Any other group branches only at its first change, so that it can rejoin without a conflict if it
+            // makes none.
             if (splits && _epoch.Owner == _ownId && !isStale)
                 BranchIfSplit();
             else if (!state.HasOthers && _split != Split.WhileStale && _epoch.Owner != _ownId)
@@ -179,7 +182,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             state.SharedItems.RecordAll(next.Own.ServesSlots ? context.Now : 0);
         }
 
-        // A group whose slots were all migrating has been emptied in the ordinary way.
+        // Whether the change removes a group or takes all its slots by force. A group whose slots were all migrating
+        // has normally just finished giving them away.
         bool IsSplitOff(ShardGroup group, bool isStale)
         {
             ShardGroup? now = next.Find(next.Successors.GetValueOrDefault(group.Id, group.Id));
@@ -236,7 +240,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     private void BeginBranch(IEnumerable<MetadataPosition> alsoSuperseded)
     {
-        // Whoever continues the old branch waits for this group if it has stable slots, and so acknowledges nothing.
+        // If this group has stable slots, a coordinator on the old branch waits for it, and so cannot acknowledge any
+        // change. The new branch may then overwrite even the later positions of the old one.
         bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
         MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
         BeginEpoch(_ownId, after: 0);

@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="Group">The id of the group.</param>
 internal sealed record GroupDigest(string Group)
 {
-    /// <summary>See <see cref="ShardTable.Successors"/>.</summary>
+    /// <summary>Maps the old id of each restored or recovered group to its current id.</summary>
     public IReadOnlyDictionary<string, string> Successors { get; init; } = new Dictionary<string, string>();
 
     /// <summary>The version of each known group's node list. Empty if the group has refused to send a digest.</summary>
@@ -18,12 +18,13 @@ internal sealed record GroupDigest(string Group)
     /// <summary>The version of each slot.</summary>
     public long[] Slots { get; } = new long[KeySlot.Count];
 
-    /// <summary>While the group gossips, the timestamp of the last change of each user, library and script.</summary>
+    /// <summary>The timestamp of each user's, library's and script's last change, if the group gossips.</summary>
     public Dictionary<string, long> Stamps { get; } = [];
 
-    /// <summary>Null if the group has a node of release 0.2.0, whose digest ends before this field.</summary>
+    /// <summary>The group's metadata version. Null if it runs release 0.2.0, whose digest lacks this field.</summary>
     public MetadataPosition? Position { get; init; }
 
+    /// <summary>Whether the group orders changes by timestamps, as release 0.2.0 does.</summary>
     public bool IsGossiping { get; init; } = true;
 
     public bool IsRestored { get; init; }

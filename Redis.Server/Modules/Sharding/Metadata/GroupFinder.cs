@@ -95,7 +95,7 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
             .ConfigureAwait(false);
     }
 
-    /// <summary>The digest of a node's group; null if it does not answer, or has never been linked.</summary>
+    /// <summary>The state versions of a node's group; null if it does not answer or was never linked.</summary>
     public async Task<GroupDigest?> TryFetchDigestAsync(string address) =>
         await TryAskAsync(address, "KNOWN").ConfigureAwait(false) is ({ } reply, _)
             ? GroupDigest.Read(reply.Text) : null;

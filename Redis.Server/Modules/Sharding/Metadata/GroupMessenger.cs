@@ -7,9 +7,9 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The leader's connection to one other group. It periodically fetches that group's digest (the versions of its state),
-/// and sends what the group lacks: the slot table, metadata and published messages. Every send is idempotent, so
-/// nothing is lost or duplicated when either leader changes. The I/O runs on the thread pool; all state belongs to the
-/// apply thread.
+/// and sends what the group lacks: the slot table, metadata (users, functions and scripts) and pub/sub messages. Every
+/// send is idempotent, so nothing is lost or duplicated when either leader changes. The I/O runs on the thread pool;
+/// all state belongs to the apply thread.
 /// </summary>
 internal sealed class GroupMessenger(string group, ClientServices services, MetadataService owner, ILogger logger)
     : IDisposable
@@ -28,7 +28,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private string _loggedFailure = "";
     private long _refreshesRequested;
     private long _refreshesDone;
-    private long _comparedAt;
+    private long _digestReceivedAt;
 
     // The value of ShardState.Changes up to which all changes have been sent; -1 after a new digest has arrived.
     private long _sentChanges = -1;
@@ -48,8 +48,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     public string Failure { get; private set; } = "";
 
     /// <summary>
-    /// Whether replies need not wait for the group, because it is unreachable and has no slots. Such a group catches up
-    /// before it serves a slot.
+    /// Whether a metadata change may be acknowledged without this group, because it is unreachable and has no slots.
+    /// Such a group catches up before it serves a slot.
     /// </summary>
     public bool IsExempt => Failure.Length > 0 && _state.Table?.Find(group) is not { Ranges.Count: > 0 };
 
@@ -103,8 +103,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
                 or OperationCanceledException)
             {
                 // The first failure is normal, because groups are introduced to each other one at a time.
-                bool isLasting = retry > MinRetryMilliseconds;
-                apply.Post(() => OnFailed(exception.Message, isLasting));
+                bool isRepeated = retry > MinRetryMilliseconds;
+                apply.Post(() => OnFailed(exception.Message, isRepeated));
             }
 
             await Platform.Delay(TimeSpan.FromMilliseconds(retry), _stop.Token)
@@ -129,10 +129,10 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(known).Count(0));
     }
 
-    private void OnFailed(string reason, bool isLasting)
+    private void OnFailed(string reason, bool isRepeated)
     {
         Failure = reason;
-        if (isLasting && _loggedFailure != reason && !_stop.IsCancellationRequested)
+        if (isRepeated && _loggedFailure != reason && !_stop.IsCancellationRequested)
         {
             _loggedFailure = reason;
             logger.LogWarning("Cannot send messages and metadata to shard group {Group}: {Reason}", group, reason);
@@ -151,12 +151,13 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     /// <summary>Starts the next request, or waits until there may be one.</summary>
     private Task Step(RespClient client)
     {
-        TimeSpan untilCompare = Interval - TimeSpan.FromMilliseconds(Platform.TickCount - _comparedAt);
+        TimeSpan untilNextDigest = Interval - TimeSpan.FromMilliseconds(Platform.TickCount - _digestReceivedAt);
         long refreshNumber = _refreshesRequested;
-        if (!IsFresh || untilCompare <= TimeSpan.Zero)
+        if (!IsFresh || untilNextDigest <= TimeSpan.Zero)
             return CallAsync(client, DigestRequest, reply => OnDigest(reply, refreshNumber));
 
-        // A messenger briefly outlives the removal of its group, which must not be sent the branch begun then.
+        // A messenger briefly outlives the removal of its group from the table. Send it no metadata then: the removal
+        // may have begun a new branch of the metadata history, which excludes that group.
         if (_sentChanges != _state.Changes && _state.Table is { } table && table.Find(group) is not null
             && (SendTable(client, table) ?? (_state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table)))
                 is { } sending)
@@ -167,7 +168,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         _sentChanges = _state.Changes;
         long after = _sentMessages;
         if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
-            return WaitAsync((_idle = new Completion()).Task, untilCompare);
+            return WaitAsync((_idle = new Completion()).Task, untilNextDigest);
 
         ShardWriter entry = new ShardWriter(ShardAction.Published).Text(services.Host.Self.ClusterId).Number(after);
         entry.List(batch, message => entry.Bytes(message.Channel).Bytes(message.Message));
@@ -190,7 +191,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         }
 
         (Digest, Failure, _loggedFailure) = (digest, "", "");
-        (_refreshesDone, _comparedAt, _sentChanges) = (refreshNumber, Platform.TickCount, -1);
+        (_refreshesDone, _digestReceivedAt, _sentChanges) = (refreshNumber, Platform.TickCount, -1);
         return Task.CompletedTask;
     }
 
@@ -212,6 +213,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         services.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
         : SendEntryAsync(client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.With(table));
 
+    /// <summary>Sends changes by the protocol of release 0.2.0, in which the later timestamp wins.</summary>
     private Task? Gossip(RespClient client)
     {
         if (!Digest!.IsGossiping)
@@ -231,19 +233,21 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             () => items.ForEach(item => Digest.Stamps[SharedItems.KeyOf(item)] = item.Version));
     }
 
+    /// <summary>Sends the metadata changes that the group lacks. Returns null if nothing is sent now.</summary>
     private Task? Sync(RespClient client, ShardTable table)
     {
         MetadataPosition own = _state.Coordination.Position;
         if (Digest!.Position is not { } theirs || !own.IsAfter(theirs))
             return null;
 
-        // Only the coordinator admits a group to its branch, because it must wait for every group that is on it.
+        // Only the coordinator may bring a group over from another branch of the metadata history, because the
+        // coordinator must wait for every group on its branch.
         if (theirs.Branch != own.Branch && !Digest.IsRestored && own.Owner != table.Own.Id)
             return null;
 
-        // The items of a joining group are merged into this group's before its metadata is overwritten. Two kinds of
-        // group are not merged, because their items are outdated: a restored group, and a former member that ran
-        // release 0.2.0, which could bring back deleted users that have no tombstone.
+        // A group with an unrelated history (lineage) is joining. Merge its users, functions and scripts into this
+        // group's before overwriting them. Two kinds of group are not merged, because their items are outdated: a
+        // restored group, and a former member that ran release 0.2.0. The latter could bring back deleted users.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
             if (!table.Own.ServesSlots && table.Assigned > 0)
@@ -253,8 +257,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
                 return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
         }
 
-        // A group that enters this epoch is asked for a new digest, which shows every group that got its first slots
-        // under the previous coordinator.
+        // If this entry moves the group to the current coordinator's epoch, fetch its digest again. That digest reveals
+        // any group that got its first slots under the previous coordinator.
         return SendEntryAsync(client, _state.Coordination.SyncFor(Digest), theirs.IsSameEpoch(own)
             ? () => Digest = Digest with { Position = own, IsGossiping = false } : Refresh);
     }

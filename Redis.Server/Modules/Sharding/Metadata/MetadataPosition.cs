@@ -1,13 +1,17 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>A point in the history of the metadata: the users, functions and scripts that all groups share.</summary>
+/// <summary>
+/// A point in the history of the metadata: the users, functions and scripts that all shard groups share. One group, the
+/// coordinator, orders the changes. Groups compare positions to decide whose metadata is newer.
+/// </summary>
 /// <param name="Lineage">
 /// Identifies the history by the log entry that began its first epoch; empty before that. Clusters that were formed
 /// independently have different lineages.
 /// </param>
 /// <param name="Branch">
-/// Identifies the branch of the history by the log entry that began the branch. A coordinator begins a branch when it
-/// stops waiting for a group that may still serve slots, because that group may continue the history too.
+/// Identifies a branch of the history by the log entry that began it. When an operator removes a group that has slots,
+/// that group may keep changing its own metadata. The coordinator then begins a new branch, so that the two
+/// continuations can be told apart.
 /// </param>
 /// <param name="Epoch">Increases whenever a group takes a vacant coordinator role, like a Raft term.</param>
 /// <param name="Author">The group that began the epoch. It breaks the tie between concurrent takeovers.</param>
@@ -20,7 +24,7 @@ internal sealed record MetadataPosition(
 {
     public static MetadataPosition None { get; } = new("", "", 0, "", 0, "");
 
-    /// <summary>For each earlier branch, the last of its positions that this branch may overwrite.</summary>
+    /// <summary>For each branch that this one replaces, the last position that it may overwrite.</summary>
     public IReadOnlyList<MetadataPosition> Superseded { get; init; } = [];
 
     /// <summary>Whether an epoch has begun.</summary>
@@ -46,7 +50,9 @@ internal sealed record MetadataPosition(
         other is not null && IsOnOtherBranch(other) && !IsAfter(other) && !other.IsAfter(this);
 
     /// <summary>The <see cref="Superseded"/> list of a new branch that replaces this one.</summary>
-    /// <param name="includesLater">Whether it also replaces the positions of this branch after this one.</param>
+    /// <param name="includesLater">
+    /// Whether the new branch may also overwrite all later positions of the current branch.
+    /// </param>
     public IEnumerable<MetadataPosition> History(bool includesLater) =>
         Superseded.Append(this with { Epoch = includesLater ? long.MaxValue : Epoch, Superseded = [] });
 

@@ -5,9 +5,10 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The leader's part of the metadata protocol (<see cref="Coordination"/>). It keeps a messenger to every other group,
-/// proposes the entries that their digests call for, and delays the reply to a metadata change until all groups have
-/// committed that change. Apply thread only, except where a method or property is documented otherwise.
+/// The leader's part of the protocol that gives all groups the same metadata: users, functions and scripts (see <see
+/// cref="Coordination"/>). It keeps a connection (messenger) to every other group, which fetches that group's digest
+/// (the versions of its state). It proposes the entries that the digests call for, and delays the reply to a metadata
+/// change until all groups have committed it. Apply thread only, except where documented otherwise.
 /// </summary>
 internal sealed class MetadataService : IDisposable
 {
@@ -69,7 +70,8 @@ internal sealed class MetadataService : IDisposable
     /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
     public bool TryHoldReply(RequestStream stream, RespWriter reply)
     {
-        // A follower delays a reply by asking its leader to wait for the other groups, which release 0.2.0 cannot do.
+        // To delay a reply, a follower asks its leader to wait for the other groups. A leader of release 0.2.0 cannot
+        // do that, so the follower then replies at once.
         if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..]
             || !(IsOrderingSupported || _services.Host.Consensus.IsUpToDateLeader))
         {
@@ -103,8 +105,8 @@ internal sealed class MetadataService : IDisposable
             if (!_services.Host.Consensus.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
                 return "the others (the leader or the groups have changed)";
 
-            // A gossiped change of a group that serves slots is merged into the first epoch, so wait for the current
-            // position in that epoch instead.
+            // The change was made before there was a coordinator, and one has been chosen since. If this group serves
+            // slots, the change was merged into the coordinator's history, so wait for the current position instead.
             if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
                 position = Coordination.Position;
 
@@ -158,7 +160,8 @@ internal sealed class MetadataService : IDisposable
         if ((_state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table))
             || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
         {
-            // Let the group serve requests again. Release 0.2.0 has no Resume entry, and does so at any Table entry.
+            // Let the group serve requests again. Release 0.2.0 has no Resume entry; there, any Table entry resumes the
+            // group.
             return IsOrderingSupported ? new ShardWriter(ShardAction.Resume).Flag(false)
                 : new ShardWriter(ShardAction.Table).Table(table);
         }
@@ -193,7 +196,7 @@ internal sealed class MetadataService : IDisposable
         }
 
         return table.Find(own.Owner) is null && !Coordination.MayBeStale && Candidate()?.Id == table.Own.Id
-            && _messengers.All(MayFollow)
+            && _messengers.All(AllowsTakeOver)
             ? new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
                 .Number(_messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0))
             : null;
@@ -209,8 +212,9 @@ internal sealed class MetadataService : IDisposable
                 .Min(range => (int?)range.First) ?? KeySlot.Count)
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
-        // An unreachable group may still run release 0.2.0, which must keep gossiping.
-        bool MayFollow(GroupMessenger peer) => peer.Digest is { Position: { } theirs } digest
+        // Whether the other group allows this group to take over. While groups gossip, an unreachable group prevents
+        // that, because it may still run release 0.2.0, which cannot follow a coordinator.
+        bool AllowsTakeOver(GroupMessenger peer) => peer.Digest is { Position: { } theirs } digest
             ? !theirs.IsAfter(own) || (theirs.Lineage != own.Lineage && !digest.ServesSlots)
             : peer.IsExempt && !Coordination.IsGossiping;
     }
@@ -225,9 +229,9 @@ internal sealed class MetadataService : IDisposable
             ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
                 && !Coordination.Position.HasDivergedFrom(theirs.Position)
                 && !_state.SharedItems.IsBehind(theirs) && !HasLaterTable(theirs, table)
-            : peer.IsExempt && _messengers.Any(other => HasForgotten(other.Digest, peer.Group)));
+            : peer.IsExempt && _messengers.Any(other => HasRemoved(other.Digest, peer.Group)));
 
-        bool HasForgotten(GroupDigest? digest, string group) =>
+        bool HasRemoved(GroupDigest? digest, string group) =>
             digest is { IsRestored: false, Nodes.Count: > 0 } && !digest.Nodes.ContainsKey(group);
     }
 
@@ -236,8 +240,9 @@ internal sealed class MetadataService : IDisposable
         !_services.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
 
     /// <summary>
-    /// Lists the groups that have not reached a position, and have slots according to another group; null if there is
-    /// none. They may have got their first slots under the previous coordinator, or were removed only from this table.
+    /// Lists the groups that have not reached a position and that have slots according to another group's table; null
+    /// if there is none. This group's table can miss such a group: it may have got its first slots under the previous
+    /// coordinator, or an operator may have removed it from this table only.
     /// </summary>
     private string? DescribeNewOwners(MetadataPosition position)
     {
@@ -331,7 +336,7 @@ internal sealed class MetadataService : IDisposable
         public Completion<string?> Result { get; } = new();
 
         public bool TryComplete() =>
-            DescribePending() is var obstacle && (obstacle is null || Platform.TickCount >= Deadline)
-                && Result.TrySetResult(obstacle);
+            DescribePending() is var pending && (pending is null || Platform.TickCount >= Deadline)
+                && Result.TrySetResult(pending);
     }
 }

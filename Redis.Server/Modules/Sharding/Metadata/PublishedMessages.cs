@@ -1,9 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>A message given to PUBLISH, and the cluster time of its entry.</summary>
+/// <summary>A message given to PUBLISH, and the leader's timestamp in its log entry.</summary>
 internal readonly record struct PublishedMessage(long Time, byte[] Channel, byte[] Message)
 {
-    // Two array headers and a list element, in bytes.
+    // The memory that a message takes besides its bytes: two array headers and a list element.
     private const int Overhead = 80;
 
     public int Size => Channel.Length + Message.Length + Overhead;
@@ -25,7 +25,7 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 
     private readonly SortedDictionary<string, long> _delivered = new(StringComparer.Ordinal);
     private readonly List<PublishedMessage> _buffer = [];
-    private int _first;
+    private int _firstRetained;
     private long _bytes;
 
     /// <summary>The number of this group's latest message.</summary>
@@ -49,10 +49,10 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     /// <param name="maxBytes">The size at which the batch ends.</param>
     public IReadOnlyList<PublishedMessage> After(ref long after, long maxBytes)
     {
-        long lastDropped = Latest - (_buffer.Count - _first);
+        long lastDropped = Latest - (_buffer.Count - _firstRetained);
         after = Math.Max(after, lastDropped);
         List<PublishedMessage> batch = [];
-        for (int i = _first + (int)(after - lastDropped); i < _buffer.Count && maxBytes > 0; i++)
+        for (int i = _firstRetained + (int)(after - lastDropped); i < _buffer.Count && maxBytes > 0; i++)
         {
             batch.Add(_buffer[i]);
             maxBytes -= _buffer[i].Size;
@@ -62,8 +62,8 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Delivers the new messages in another group's batch. An entry whose sender is this group itself has no messages,
-    /// and only raises <see cref="Latest"/> after a rollback of the disks.
+    /// Delivers the new messages in another group's batch. A group sends itself an empty batch if its disks were rolled
+    /// back: that raises <see cref="Latest"/> above the numbers that other groups have already seen.
     /// </summary>
     public string Apply(ref ShardReader reader)
     {
@@ -91,17 +91,17 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     /// <summary>Drops messages beyond the retention limits.</summary>
     public void Trim(long now)
     {
-        while (_first < _buffer.Count
-            && (_bytes > RetentionBytes || _buffer[_first].Time < now - RetentionMilliseconds))
+        while (_firstRetained < _buffer.Count
+            && (_bytes > RetentionBytes || _buffer[_firstRetained].Time < now - RetentionMilliseconds))
         {
-            _bytes -= _buffer[_first].Size;
-            _buffer[_first++] = default;
+            _bytes -= _buffer[_firstRetained].Size;
+            _buffer[_firstRetained++] = default;
         }
 
-        if (_first > _buffer.Count / 2)
+        if (_firstRetained > _buffer.Count / 2)
         {
-            _buffer.RemoveRange(0, _first);
-            _first = 0;
+            _buffer.RemoveRange(0, _firstRetained);
+            _firstRetained = 0;
         }
     }
 
@@ -109,7 +109,7 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     {
         _delivered.Clear();
         _buffer.Clear();
-        (_first, _bytes, Latest) = (0, 0, 0);
+        (_firstRetained, _bytes, Latest) = (0, 0, 0);
     }
 
     public void Save(RdbExtras extras)

@@ -5,13 +5,15 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>A user, library or script as it is sent between groups.</summary>
 /// <param name="Kind">Whether the item is a user, a library or a script.</param>
 /// <param name="Name">The name of the user or library, or the SHA-1 of the script.</param>
-/// <param name="Version">The coordinator's version of its last change; in gossip, a <see cref="VersionStamp"/>.</param>
+/// <param name="Version">The version of its last change; in gossip or a merge, that change's timestamp.</param>
 /// <param name="Value">Its rules or code; null if it was deleted.</param>
 internal readonly record struct SharedItem(SharedItemKind Kind, string Name, long Version, byte[]? Value);
 
 /// <summary>
-/// Records the last change of each user, library and script, and copies their values between groups. The record of a
-/// deleted user or library remains as a tombstone. Replicated state; apply thread only.
+/// Records the last change of each user, library and script, and copies their values between groups. Normally one
+/// group, the coordinator, orders all changes and numbers them with versions. While a group runs release 0.2.0, groups
+/// gossip instead: each change has a timestamp (stamp), and the later one wins. The record of a deleted user or library
+/// remains as a tombstone. Replicated state; apply thread only.
 /// </summary>
 internal sealed class SharedItems(CommandContext context, ShardState state) : ISharedItemObserver, ISnapshotPart
 {
@@ -23,7 +25,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     // The key is the kind's digit followed by the name.
     private readonly SortedDictionary<string, Change> _changes = new(StringComparer.Ordinal);
 
-    /// <summary>See <see cref="MetadataPosition.Version"/>.</summary>
+    /// <summary>The version of this group's metadata, which increases with every change.</summary>
     public long Latest { get; private set; }
 
     /// <summary>The stamp of each record, for the digest of a gossiping group.</summary>
@@ -45,7 +47,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         if (kind != SharedItemKind.Script)
             Coordination.BranchIfSplit();
 
-        // A script alone does not justify a branch, and without one a group that was split off must not add versions.
+        // A group that an operator has split off must begin a new branch of the history before it adds versions.
+        // Loading a script begins no branch, so in that state the script is not recorded.
         if (Coordination.IsOrdered ? Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch)
             : state.HasOthers && Coordination.IsGossiping
                 && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
@@ -143,7 +146,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             error = Store(item) is { Length: > 0 } failure ? failure : error;
         }
 
-        // Resolving a conflict between libraries also changes records, and leaves their version at 0.
+        // Give each merged change a version. Search all records for version 0, because resolving a conflict between
+        // libraries also changes records that are not among the items.
         foreach (string key in _changes.Keys.Where(key => isOrdered && _changes[key].Version == 0).ToArray())
         {
             Advance();
@@ -223,7 +227,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private void Record(string key, long time, int repeats)
     {
         long? previous = _changes.TryGetValue(key, out Change known) ? known.Stamp : null;
-        long stamp = Coordination.IsOrdered ? OrderedStamp : VersionStamp.FromClock(previous, time, state.Table!.Own.Id);
+        long stamp =
+            Coordination.IsOrdered ? OrderedStamp : VersionStamp.FromClock(previous, time, state.Table!.Own.Id);
         Advance();
         _changes[key] = new Change(stamp, Latest, Math.Min(repeats, byte.MaxValue));
     }
@@ -253,7 +258,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             case SharedItemKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
                 && Coordination.IsOrdered:
-                context.Users.Forget(item.Name); // a restored backup did not have it, and it cannot be deleted
+                context.Users.Forget(item.Name); // absent from a restored backup, but cannot be deleted
                 break;
             case SharedItemKind.User:
                 context.Users.Adopt(item.Name, item.Value is { } rules ? AclText.Decode(rules) : null);

@@ -23,12 +23,13 @@ internal sealed class ShardProposals(IConsensus consensus, NodeIdentity self, Sh
             ProposeResult accepted = server.Propose(payload, out proposed);
             id = proposed;
             return accepted;
-        }, Settle);
+        }, OnOutcome);
+        // Admission.Refusal returns a RESP error, so strip its leading "-" and its CRLF.
         return result == ProposeResult.Accepted
             ? await done.Task.ConfigureAwait(false)
             : Encoding.ASCII.GetString(Admission.Refusal(result))[1..^2];
 
-        void Settle(ProposalFate fate)
+        void OnOutcome(ProposalFate fate)
         {
             string? refusal = fate != ProposalFate.Committed ? "TIMEOUT not committed yet" : state.Refusal.Length > 0
                 ? state.Refusal : null;

@@ -68,9 +68,9 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 
     public bool Flag() => Byte() != 0;
 
-    public MetadataPosition Position() => PositionAlone() with
+    public MetadataPosition Position() => PositionWithoutSuperseded() with
     {
-        Superseded = List(static (ref ShardReader r) => r.PositionAlone()),
+        Superseded = List(static (ref ShardReader r) => r.PositionWithoutSuperseded()),
     };
 
     public List<SharedItem> Items() => List(static (ref ShardReader r) =>
@@ -90,6 +90,7 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
     public Dictionary<string, string> Successors() =>
         List(static (ref ShardReader r) => (r.Text(), r.Text())).ToDictionary();
 
+    /// <summary>Reads the slots' versions, which are run-length encoded.</summary>
     public void Versions(Span<long> versions)
     {
         for (int next = 0; next < versions.Length;)
@@ -109,7 +110,7 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         return ShardTable.Restore(ownId, groups, versions, Successors());
     }
 
-    private MetadataPosition PositionAlone() => new(Text(), Text(), Number(), Text(), Number(), Text());
+    private MetadataPosition PositionWithoutSuperseded() => new(Text(), Text(), Number(), Text(), Number(), Text());
 
     private List<T> List<T>(ShardReading<T> read)
     {

@@ -10,7 +10,7 @@ internal enum Fence : byte
     /// <summary>The group was restored from an old snapshot, and has not yet caught up with all other groups.</summary>
     Restored = 1,
 
-    /// <summary>The group is importing its first slots, and has not caught up with the coordinator.</summary>
+    /// <summary>The group is importing its first slots, and may lack changes of users and functions.</summary>
     Joining = 2,
 
     /// <summary>
@@ -20,8 +20,8 @@ internal enum Fence : byte
 }
 
 /// <summary>
-/// The sharding module's replicated state: the table of groups, the keys in migration, and the metadata that groups
-/// share. Apply thread only, except for the properties documented as thread-safe.
+/// The sharding module's replicated state: the slot table, the keys in migration, and the metadata (users, functions
+/// and scripts) that all groups share. Apply thread only, except for the properties documented as thread-safe.
 /// </summary>
 internal sealed class ShardState : ISnapshotPart
 {
@@ -68,6 +68,7 @@ internal sealed class ShardState : ISnapshotPart
     /// </summary>
     public long Revision { get; private set; }
 
+    /// <summary>Why this group currently refuses requests for its slots, if it does.</summary>
     public Fence Fence { get; private set; }
 
     public bool IsRestored => Fence == Fence.Restored;
@@ -104,10 +105,10 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Whether the group version is high enough for the table to store a version per slot.</summary>
     private bool SupportsSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
-    /// <summary>Whether the group version is high enough for the full <see cref="Fence"/> rules.</summary>
+    /// <summary>Whether the group version supports all fences. Below it, only restored groups are fenced.</summary>
     private bool SupportsFences => _context.Version >= GroupVersion.OrderedMetadata;
 
-    /// <summary>Applies an entry written by <see cref="ShardWriter"/>.</summary>
+    /// <summary>Applies an entry. Each handler returns an error reply, or an empty string on success.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
         ShardReader reader = new(payload[1..]);
@@ -120,7 +121,8 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.Replace => Replace(ref reader, isForced: true),
             ShardAction.ReplaceIf => reader.Number() == Revision ? Replace(ref reader, isForced: false) : OutdatedError,
             ShardAction.Table when _table is { } known => MergeTable(known, reader.Table()),
-            ShardAction.AssignSuccessorId when _table is { } known => AssignSuccessorId(known, reader.Text(), reader.Text()),
+            ShardAction.AssignSuccessorId when _table is { } known =>
+                AssignSuccessorId(known, reader.Text(), reader.Text()),
             ShardAction.Resume => Resume(isForced: reader.Flag()),
             ShardAction.Lock => MarkKeys(reader.Keys(), key => Moving.Lock(key, _context.Entry.Id)),
             ShardAction.BeginCopy => MarkKeys(reader.Keys(), key => Moving.MarkPossiblyCopied(key)),
@@ -171,22 +173,21 @@ internal sealed class ShardState : ISnapshotPart
 
     public void Restore(RdbExtras extras)
     {
-        (Revision, ShardTable? table, Fence) = Read(extras);
+        (Revision, ShardTable? table, Fence) = ReadSnapshotField(extras);
         Install(table);
     }
 
     /// <summary>
-    /// Loads the migration state from a backup. The restore tool has assigned the slots already, so the backup only
-    /// supplies the keys of migrating slots of which the target may have an outdated copy.
+    /// Loads the migration state from a backup. The restore tool has assigned the slots already. The backup only tells
+    /// which keys of migrating slots may have an outdated copy in the target group.
     /// </summary>
     public void RestoreBackup(RdbExtras extras)
     {
         if (_table is not { } table || table.Own.Ranges.All(range => range.Role == SlotRole.Stable))
             return;
 
-        Read(extras);
-        // The latest import of each slot is identified by an entry in the log of the source group, which may no longer
-        // exist.
+        ReadSnapshotField(extras);
+        // Forget each slot's latest import. Its id refers to the source group's log, which may no longer exist.
         _imports.Clear();
         Moving.Release(null, isInDoubt: true);
         Moving.RetainMigrating(table);
@@ -200,7 +201,7 @@ internal sealed class ShardState : ISnapshotPart
     /// Loads the migrating keys and the id of each slot's latest import from an RDB file, and returns the other values
     /// stored there.
     /// </summary>
-    private (long Revision, ShardTable? Table, Fence Fence) Read(RdbExtras extras)
+    private (long Revision, ShardTable? Table, Fence Fence) ReadSnapshotField(RdbExtras extras)
     {
         (long, ShardTable?, Fence) read = default;
         Moving.Clear();
@@ -210,6 +211,7 @@ internal sealed class ShardState : ISnapshotPart
             (long revision, string ownId, List<ShardGroup> groups) = (reader.Number(), reader.Text(), reader.Groups());
             Moving.Read(ref reader);
             _imports.Read(ref reader);
+            // The older format ends here, without slot versions and fence.
             read = reader.IsAtEnd ? (revision, ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null, Fence.None)
                 : (revision, reader.Table(), (Fence)reader.Byte());
         });
@@ -244,11 +246,13 @@ internal sealed class ShardState : ISnapshotPart
             return SetTable(given);
 
         ShardTable known = TableOrAllSlots(given.Own.Id);
+        // The entry may end with the highest slot version that its sender has seen in other groups.
         long latest = Math.Max(known.HighestSlotVersion, reader.IsAtEnd ? 0 : reader.Number());
         long version = Coordination.IsGossiping
             ? VersionStamp.FromClock(latest, _context.Now, known.Own.Id) : VersionStamp.Next(latest, known.Own.Id);
         ShardTable next = isForced ? TableMerge.Force(known, given, version)
             : TableMerge.Request(known, given, version);
+        // REPLACEIF is refused in a restored group, and may not give a joining group stable slots.
         if (SupportsFences && !isForced
             && (IsRestored || (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))))
         {
@@ -256,6 +260,7 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         error = SetTable(next);
+        // An operator can force this group to serve slots while it may lack acknowledged metadata changes.
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
         if (SupportsFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
             Coordination.OnForcedToServe();
@@ -291,7 +296,8 @@ internal sealed class ShardState : ISnapshotPart
                 Moving.Clear(); // a migration cannot be reverted while keys are marked as possibly copied to the target
         }
 
-        return SetTable(TableMerge.AssignSuccessorId(known, id, successor, resetsNodes: SupportsFences), isRemote: true);
+        return SetTable(
+            TableMerge.AssignSuccessorId(known, id, successor, resetsNodes: SupportsFences), isRemote: true);
     }
 
     private string Resume(bool isForced)
@@ -309,8 +315,8 @@ internal sealed class ShardState : ISnapshotPart
         if (id == _table?.Own.Id)
         {
             OnLocalChange();
-            // The node list's version only reuses the type EntryId: its Term is not a Raft term but a counter, or a
-            // clock time while some group runs release 0.2.0.
+            // A node list's version has the type EntryId, but its Term is not a Raft term. It is a counter, or a
+            // timestamp while some group runs release 0.2.0.
             long next = Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1);
             version = SupportsSlotVersions ? new EntryId(next, _context.Entry.Index) : _context.Entry.Id;
         }
@@ -333,7 +339,8 @@ internal sealed class ShardState : ISnapshotPart
         if (!isRemote && Moving.Keys.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
             return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
 
-        // A restored group keeps the revision of its snapshot, but its log indexes start again.
+        // The revision is normally the entry's index. A restored group's log indexes start again, so the revision must
+        // also exceed its previous value.
         if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
             Revision = Math.Max(_context.Entry.Index, SupportsSlotVersions ? Revision + 1 : 0);
 
@@ -344,7 +351,7 @@ internal sealed class ShardState : ISnapshotPart
         if (!HasOthers)
             Messages.Clear();
 
-        // These fences end with the migration that has caused them.
+        // Clear a fence once the migration that caused it is over.
         if ((Fence == Fence.Joining && (!HasOthers || next.Own.Ranges.Count == 0))
             || (Fence == Fence.MigratingSlots && !IsMigrating))
         {
@@ -422,9 +429,9 @@ internal sealed class ShardState : ISnapshotPart
         return "";
     }
 
-    private string RemoveMoved(EntryId locking, List<byte[]> keys)
+    private string RemoveMoved(EntryId lockEntry, List<byte[]> keys)
     {
-        if (!keys.TrueForAll(key => Moving.IsLockedBy(key, locking)))
+        if (!keys.TrueForAll(key => Moving.IsLockedBy(key, lockEntry)))
             return KeyMigration.UnlockError;
 
         foreach (byte[] key in keys)
@@ -437,9 +444,9 @@ internal sealed class ShardState : ISnapshotPart
         return "";
     }
 
-    private string Release(EntryId locking, bool isInDoubt)
+    private string Release(EntryId lockEntry, bool isInDoubt)
     {
-        Moving.Release(locking, isInDoubt);
+        Moving.Release(lockEntry, isInDoubt);
         return "";
     }
 

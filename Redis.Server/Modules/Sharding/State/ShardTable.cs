@@ -21,18 +21,18 @@ internal enum SlotPlace : byte
     Importing,
 }
 
-/// <summary>An immutable table of the groups, their slots, and the slots' versions.</summary>
+/// <summary>The slot table: all shard groups, their slots, and the version of each slot. Immutable.</summary>
 internal sealed class ShardTable : ITopology
 {
     private readonly List<ShardGroup> _groups;
     private readonly SlotOwners _owners;
-    private readonly int _own;
+    private readonly int _ownNumber; // this group's 1-based position in _groups; 0 if it is not listed
 
     private ShardTable(string ownId, List<ShardGroup> groups, SlotOwners owners)
     {
         (_groups, _owners) = (groups, owners);
-        _own = groups.FindIndex(group => group.Id == ownId) + 1;
-        Own = _own > 0 ? groups[_own - 1] : new ShardGroup(ownId, [], []);
+        _ownNumber = groups.FindIndex(group => group.Id == ownId) + 1;
+        Own = _ownNumber > 0 ? groups[_ownNumber - 1] : new ShardGroup(ownId, [], []);
     }
 
     /// <summary>This node's group. It has no slots if the table does not list it.</summary>
@@ -50,7 +50,7 @@ internal sealed class ShardTable : ITopology
     public long HighestSlotVersion => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);
 
     /// <summary>Whether this group is alone and has all slots, so that no table is needed.</summary>
-    public bool IsSingleGroupWithAllSlots => _own == 1 && _groups.Count == 1
+    public bool IsSingleGroupWithAllSlots => _ownNumber == 1 && _groups.Count == 1
         && Own.Ranges is [{ First: 0, Last: KeySlot.Count - 1, Role: SlotRole.Stable }];
 
     /// <summary>A table with a single group.</summary>
@@ -107,13 +107,14 @@ internal sealed class ShardTable : ITopology
                 return null;
             }
 
-            owners.Versions[range.First..(range.Last + 1)].Clear(); // so that the added group's own table wins
+            // With version 0, these slots are overwritten by the added group's own table at the next merge.
+            owners.Versions[range.First..(range.Last + 1)].Clear();
         }
 
         return new ShardTable(Own.Id, [.. _groups, added], owners) { Successors = Successors };
     }
 
-    /// <summary>This table with a group's new node list, unless it has a later one.</summary>
+    /// <summary>This table with a group's new node list, unless the table has a later version of it.</summary>
     public ShardTable WithNodes(string id, IReadOnlyList<ShardNode> nodes, EntryId version) =>
         Find(id) is not { } known || (version <= known.Version && version != EntryId.None)
             || (version == EntryId.None && known.Version != EntryId.None)
@@ -142,6 +143,7 @@ internal sealed class ShardTable : ITopology
     public ShardGroup? GroupAt(string address) => _groups.Find(group =>
         group.Id != Own.Id && group.Nodes.Any(node => HostPort.AreSame(node.Address, address)));
 
+    /// <summary>The slot's stable owner, or the source of its migration; null if the slot is unassigned.</summary>
     public ShardGroup? Serving(int slot) => Owner(slot, SlotRole.Stable) ?? Owner(slot, SlotRole.Migrating);
 
     /// <summary>The id of the slot's migration session; 0 if the slot is not migrating.</summary>
@@ -149,8 +151,8 @@ internal sealed class ShardTable : ITopology
         ?? Owner(slot, SlotRole.Migrating)?.RangeOf(slot, SlotRole.Migrating))?.Session ?? 0;
 
     /// <summary>
-    /// The <see cref="VersionStamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's table
-    /// and 0 in other tables, so that the owner's table wins.
+    /// The <see cref="VersionStamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's
+    /// table and 0 in other tables, so that the owner's table wins a merge.
     /// </summary>
     public long VersionOf(int slot) =>
         _owners.Versions[slot] is not 0 and long version ? version : Serves(slot) ? 1 : 0;
@@ -159,15 +161,15 @@ internal sealed class ShardTable : ITopology
 
     public SlotPlace PlaceOf(int slot)
     {
-        if (_own == 0)
+        if (_ownNumber == 0)
             return SlotPlace.Elsewhere;
 
         if (_owners.GroupOf(slot, SlotRole.Stable) is > 0 and int owner)
-            return owner == _own ? SlotPlace.Here : SlotPlace.Elsewhere;
+            return owner == _ownNumber ? SlotPlace.Here : SlotPlace.Elsewhere;
 
-        bool leaves = _owners.GroupOf(slot, SlotRole.Migrating) == _own;
-        bool arrives = _owners.GroupOf(slot, SlotRole.Importing) == _own;
-        return (leaves, arrives) switch
+        bool isSource = _owners.GroupOf(slot, SlotRole.Migrating) == _ownNumber;
+        bool isTarget = _owners.GroupOf(slot, SlotRole.Importing) == _ownNumber;
+        return (isSource, isTarget) switch
         {
             (true, true) => SlotPlace.Here,
             (true, false) => SlotPlace.Migrating,

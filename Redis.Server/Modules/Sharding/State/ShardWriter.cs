@@ -6,7 +6,10 @@ using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>The kinds of the module's log entries. The numbers are stored in the log and sent between groups.</summary>
+/// <summary>
+/// The kinds of the module's log entries. The numbers are stored in the log and sent between groups. Metadata means the
+/// users, function libraries and scripts of all groups; the coordinator is the group that orders its changes.
+/// </summary>
 internal enum ShardAction : byte
 {
     /// <summary>Gives a new cluster its slots.</summary>
@@ -36,7 +39,7 @@ internal enum ShardAction : byte
     /// <summary>Records that unlocked keys are being copied to the target.</summary>
     BeginCopy = 9,
 
-    /// <summary><see cref="Replace"/>, if the revision is unchanged.</summary>
+    /// <summary>Replaces the table, unless the slots have changed since the sender read them.</summary>
     ReplaceIf = 10,
 
     /// <summary>Delivers messages published in another group.</summary>
@@ -63,7 +66,7 @@ internal enum ShardAction : byte
     /// <summary>Adds a joining group's users, libraries and scripts to the coordinator's.</summary>
     Merge = 17,
 
-    /// <summary>Begins an epoch with this group as the coordinator.</summary>
+    /// <summary>Makes this group the coordinator, which begins a new epoch (a coordinator's term).</summary>
     TakeOver = 18,
 
     /// <summary>Names another coordinator within the epoch.</summary>
@@ -72,10 +75,10 @@ internal enum ShardAction : byte
     /// <summary>Switches to <see cref="Gossip"/>, because another group runs release 0.2.0.</summary>
     BeginGossip = 20,
 
-    /// <summary>Clears <see cref="Coordination.MayBeStale"/>.</summary>
+    /// <summary>Records that a group that was forced to serve has since caught up with all other groups.</summary>
     CaughtUp = 21,
 
-    /// <summary>Begins a branch of the metadata history that replaces a diverged one.</summary>
+    /// <summary>Lets this group's metadata replace that of a group from which it has diverged.</summary>
     Supersede = 22,
 }
 
@@ -99,7 +102,7 @@ internal sealed class ShardWriter
 
     public byte[] ToArray() => _bytes.WrittenSpan.ToArray();
 
-    /// <summary>For a RESP reply, which <see cref="RespClient"/> reads as text.</summary>
+    /// <summary>For use in a RESP reply, which <see cref="RespClient"/> reads as text.</summary>
     public string ToBase64() => Convert.ToBase64String(_bytes.WrittenSpan);
 
     public ShardWriter Byte(byte value) => Integer(value);
@@ -123,7 +126,8 @@ internal sealed class ShardWriter
 
     public ShardWriter Flag(bool value) => Byte(value ? (byte)1 : (byte)0);
 
-    public ShardWriter Position(MetadataPosition value) => PositionAlone(value).List(value.Superseded, PositionAlone);
+    public ShardWriter Position(MetadataPosition value) =>
+        PositionWithoutSuperseded(value).List(value.Superseded, PositionWithoutSuperseded);
 
     public ShardWriter Items(IReadOnlyCollection<SharedItem> items) => List(items, item =>
     {
@@ -178,6 +182,6 @@ internal sealed class ShardWriter
         return this;
     }
 
-    private ShardWriter PositionAlone(MetadataPosition value) => Text(value.Lineage).Text(value.Branch)
+    private ShardWriter PositionWithoutSuperseded(MetadataPosition value) => Text(value.Lineage).Text(value.Branch)
         .Number(value.Epoch).Text(value.Author).Number(value.Version).Text(value.Coordinator);
 }

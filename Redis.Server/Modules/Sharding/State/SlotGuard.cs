@@ -4,17 +4,18 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Decides whether a request runs in this group. It does so at the request's position in the log, so all replicas
-/// agree, and nothing is written to a slot that has moved away. The guard is installed only while the group has a slot
-/// table.
+/// Decides whether this shard group serves a request, or answers MOVED, ASK or another error. The check runs when the
+/// request is applied, so all replicas agree, and nothing is written to a slot that has moved away. The guard is
+/// installed only while the group has a slot table.
 /// </summary>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {
     public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
 
     /// <summary>
-    /// Refuses a change that only the coordinator may order. <see cref="Redirections"/> forwards the refused request to
-    /// the coordinator, so a client sees this error only if forwarding fails.
+    /// Refuses a change of users, functions or scripts outside the coordinator, the group that orders such changes.
+    /// <see cref="Redirections"/> then forwards the request to the coordinator, so a client sees this error only if
+    /// forwarding fails.
     /// </summary>
     public const string ForCoordinator =
         "CLUSTERDOWN The coordinator of the shard groups cannot be reached: see RAFT.SHARDGROUP COORDINATOR";
@@ -23,11 +24,13 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         + "changed in the coordinator's shard group, so they need a transaction of their own";
 
     private const string TryAgain = "TRYAGAIN";
-    private const int None = -1;
+    private const int NoSlot = -1;
 
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private readonly List<KeyPosition> _found = [];
-    private readonly List<byte[]> _declared = [];
+    private readonly List<KeyPosition> _keyPositions = [];
+    private readonly List<byte[]> _declaredKeys = [];
+
+    // What Inspect has found in the commands of the current request.
     private int _slot;
     private bool _hasPresentKey;
     private bool _hasAbsentKey;
@@ -37,7 +40,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private bool _writesLockedKey;
     private CommandKinds _kinds;
 
-    /// <summary>The kinds of commands in a request, apart from their keys.</summary>
+    /// <summary>The kinds of commands in a request. Data is the ACL categories keyspace and scripting.</summary>
     [Flags]
     private enum CommandKinds : byte
     {
@@ -68,12 +71,12 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (command.SingleKeyPosition > 0 && state.Fence == Fence.None
             && Table.PlaceOf(KeySlot.Of(args[command.SingleKeyPosition])) == SlotPlace.Here)
         {
-            context.Keyspace.Slots?.Step();
+            context.Keyspace.Slots?.Step(); // the index of keys by slot is built a little with each request
             return true;
         }
 
         Reset(context.IsAsking);
-        Add(command, args);
+        Inspect(command, args);
         if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
         {
             // The script is cached in this group before SCRIPT LOAD is forwarded, so that EVALSHA works even while the
@@ -95,7 +98,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             if (context.Table.Lookup(args) is { } command && command.Accepts(args.Count)
                 && (command.Handler is not null || command.Has(CommandTraits.EndsTransaction)))
             {
-                Add(command, args);
+                Inspect(command, args);
             }
 
             frames = frames[length..];
@@ -112,18 +115,18 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         _parser.Parse(client.Frame, out _);
         CommandArgs args = _parser.Args(client.Frame);
         Reset(isAsking: true); // a command that was admitted to an importing slot keeps waiting
-        Add(context.Table.Lookup(args)!, args);
+        Inspect(context.Table.Lookup(args)!, args);
         return Refusal();
     }
 
-    /// <summary>A script may access undeclared keys, which can be in other groups.</summary>
+    /// <summary>Checks a command that a script calls, whose keys may be undeclared and in another group.</summary>
     public string? RefusalInScript(Command command, CommandArgs args)
     {
-        _found.Clear();
-        if (!KeyFinder.TryFind(command, args, _found, context.Version))
+        _keyPositions.Clear();
+        if (!KeyFinder.TryFind(command, args, _keyPositions, context.Version))
             return null;
 
-        foreach (KeyPosition position in _found)
+        foreach (KeyPosition position in _keyPositions)
         {
             ReadOnlySpan<byte> key = args[position.Position];
             bool isHere = Table.PlaceOf(KeySlot.Of(key)) switch
@@ -153,13 +156,13 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private void Reset(bool isAsking)
     {
-        (_slot, _hasPresentKey, _hasAbsentKey) = (None, false, false);
+        (_slot, _hasPresentKey, _hasAbsentKey) = (NoSlot, false, false);
         (_isCrossSlot, _isAsking, _writes, _writesLockedKey) = (false, isAsking, false, false);
         _kinds = CommandKinds.None;
-        _declared.Clear();
+        _declaredKeys.Clear();
     }
 
-    private void Add(Command command, CommandArgs args)
+    private void Inspect(Command command, CommandArgs args)
     {
         _isAsking |= command.Has(CommandFlags.Asking);
         _writes |= command.IsWrite;
@@ -167,15 +170,15 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             : (command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize"
                 ? CommandKinds.Data
             : command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
-        _found.Clear();
-        if (!KeyFinder.TryFind(command, args, _found, context.Version))
+        _keyPositions.Clear();
+        if (!KeyFinder.TryFind(command, args, _keyPositions, context.Version))
             return; // the command reports the syntax error itself
 
-        foreach (KeyPosition position in _found)
+        foreach (KeyPosition position in _keyPositions)
         {
             ReadOnlySpan<byte> key = args[position.Position];
             int slot = KeySlot.Of(key);
-            _isCrossSlot |= _slot != None && _slot != slot;
+            _isCrossSlot |= _slot != NoSlot && _slot != slot;
             _slot = slot;
             if (Table.PlaceOf(slot) != SlotPlace.Migrating)
                 continue;
@@ -185,7 +188,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             _hasAbsentKey |= !isPresent;
             _writesLockedKey |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
             if (command.Has(CommandFlags.NoMandatoryKeys))
-                _declared.Add(key.ToArray()); // a script may delete a declared key and create it again
+                _declaredKeys.Add(key.ToArray()); // a script may delete a declared key and create it again
         }
     }
 
@@ -208,8 +211,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (_isCrossSlot)
             return CrossSlot;
 
-        // A restored group may still have deleted users, and keys of slots that have moved.
-        if (state.IsRestored && (_slot != None
+        // A restored group may still have users that have since been deleted, and keys of slots that have moved.
+        if (state.IsRestored && (_slot != NoSlot
             || (context.Version >= GroupVersion.OrderedMetadata && (_kinds & ~CommandKinds.Other) != 0)))
         {
             return ShardState.RestoredError;
@@ -224,9 +227,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
                 return MixedTransaction;
         }
 
-        if (_slot == None)
+        if (_slot == NoSlot)
         {
-            // FLUSHALL would miss the keys that are in transit.
+            // A write without keys, such as FLUSHALL, would miss the keys that are being sent to another group.
             return _writes && state.Moving.Locked > 0 ? TryAgain : null;
         }
 
@@ -258,7 +261,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private bool IsDeclared(ReadOnlySpan<byte> key)
     {
-        foreach (byte[] declared in _declared)
+        foreach (byte[] declared in _declaredKeys)
         {
             if (key.SequenceEqual(declared))
                 return true;

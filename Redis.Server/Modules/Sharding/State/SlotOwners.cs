@@ -1,7 +1,8 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// For each slot and role, the number of the group that has it. Groups are numbered from 1, and 0 means none.
+/// Records, for each slot, its stable owner and the groups that are importing and migrating it. A group is identified
+/// by its 1-based position in the slot table; 0 means no group.
 /// </summary>
 /// <param name="original">The instance to copy; null to begin without owners.</param>
 internal sealed class SlotOwners(SlotOwners? original = null)

@@ -7,37 +7,41 @@ namespace Redis.Server.Modules.Sharding;
 /// whatever order and however often they are exchanged.
 /// </summary>
 /// <remarks>
-/// A slot's changes are ordered by the logs of its owners: the source begins a migration, and the target ends it. Each
-/// of these changes gives the slot a version above the previous one (<see cref="VersionStamp"/>). Only operators' commands can
-/// conflict.
+/// A slot's changes are sequential: the source group begins a migration, then the target group ends it. Each change
+/// raises the slot's version (<see cref="VersionStamp"/>). Only operators' commands can make concurrent changes.
 /// </remarks>
 internal static class TableMerge
 {
     private static readonly SlotRole[] Roles = [SlotRole.Stable, SlotRole.Importing, SlotRole.Migrating];
 
-    /// <summary>REPLACE: takes the given table. Changed slots that this group has or had get the new version.</summary>
+    /// <summary>
+    /// RAFT.SHARDGROUP REPLACE: accepts all owners in the given table. A slot gets the new version if its owners change
+    /// and this group is one of them, before or after the change.
+    /// </summary>
     public static ShardTable Force(ShardTable known, ShardTable given, long version) => Combine(given, given, slot =>
         (false, !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot))
             ? version : known.VersionOf(slot)));
 
     /// <summary>
-    /// REPLACEIF, whose sender may know less than this group. Only a slot's owner may give it away, and only its target
-    /// may complete a migration. The given owners of other slots are accepted only if those slots have no version yet.
+    /// RAFT.SHARDGROUP REPLACEIF, whose sender may have an outdated table. This group accepts the changes that it may
+    /// decide: giving away its own slot, completing an import, or claiming an unassigned slot. It also accepts the
+    /// start of an import from the slot's known owner, and any owners for a slot that has no version yet.
     /// </summary>
     public static ShardTable Request(ShardTable known, ShardTable given, long version) => Combine(given, known, slot =>
     {
-        SlotPlace becomes = given.PlaceOf(slot);
-        bool decides = known.Serves(slot)
-            || (known.PlaceOf(slot) == SlotPlace.Importing && becomes == SlotPlace.Here)
-            || (becomes != SlotPlace.Elsewhere && known.Serving(slot) is null);
-        bool accepts = decides || known.VersionOf(slot) == 0
-            || (becomes == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id);
-        return (!accepts, decides && !HasSameOwners(known, given, slot) ? version : known.VersionOf(slot));
+        SlotPlace newPlace = given.PlaceOf(slot);
+        bool mayDecide = known.Serves(slot)
+            || (known.PlaceOf(slot) == SlotPlace.Importing && newPlace == SlotPlace.Here)
+            || (newPlace != SlotPlace.Elsewhere && known.Serving(slot) is null);
+        bool accepts = mayDecide || known.VersionOf(slot) == 0
+            || (newPlace == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id);
+        return (!accepts, mayDecide && !HasSameOwners(known, given, slot) ? version : known.VersionOf(slot));
     });
 
     /// <summary>Merges another group's table. Returns the same instance if it has nothing new.</summary>
     public static ShardTable Merge(ShardTable known, ShardTable received, bool resetsNodes)
     {
+        // A restored group has a new id, called its successor. First make both tables use the latest ids.
         foreach ((string id, string successor) in received.Successors)
         {
             if (!known.Successors.ContainsKey(id) && !known.Successors.ContainsKey(successor))
@@ -50,7 +54,7 @@ internal static class TableMerge
         return !IsAhead(received, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
             : Combine(known, received, slot =>
             {
-                // A slot that this group serves never becomes unassigned: the group keeps the slot, and raises its
+                // A slot that this group serves never newPlace unassigned: the group keeps the slot, and raises its
                 // version.
                 long version = received.VersionOf(slot);
                 return version <= known.VersionOf(slot) ? (false, known.VersionOf(slot))
@@ -58,7 +62,7 @@ internal static class TableMerge
             });
     }
 
-    /// <summary>Whether a table has something that another group lacks.</summary>
+    /// <summary>Whether a table has a slot version, node list or new group id that another group lacks.</summary>
     public static bool IsAhead(ShardTable table, GroupDigest theirs) =>
         IsAhead(table, slot => theirs.Slots[slot], id => theirs.Nodes.GetValueOrDefault(id))
             || table.Successors.Keys.Any(id => !theirs.Successors.ContainsKey(id));
@@ -80,6 +84,7 @@ internal static class TableMerge
             .ToDictionary(pair => pair.Key, pair => pair.Value == id ? successor : pair.Value);
         successors[id] = successor;
         ShardGroup? known = table.Find(successor);
+        // Rename the group. If the table already lists the new id, move the old group's slots there instead.
         List<ShardGroup> groups = [.. table.Groups.Where(group => known is null || group.Id != id).Select(
             group => group.Id == id
                 ? group with { Id = successor, Version = resetsNodes ? EntryId.None : group.Version }
@@ -89,37 +94,37 @@ internal static class TableMerge
             [.. Enumerable.Range(0, KeySlot.Count).Select(table.VersionOf)], successors);
     }
 
-    private static bool IsAhead(ShardTable table, Func<int, long> versionOf, Func<string, EntryId> nodesOf) =>
+    private static bool IsAhead(ShardTable table, Func<int, long> versionOf, Func<string, EntryId> nodesVersionOf) =>
         Enumerable.Range(0, KeySlot.Count).Any(slot => table.VersionOf(slot) > versionOf(slot))
-            || table.Groups.Any(group => group.Version > nodesOf(group.Id));
+            || table.Groups.Any(group => group.Version > nodesVersionOf(group.Id));
 
-    /// <summary>The groups of one table, with later node lists and selected slots from another.</summary>
-    /// <param name="table">The base.</param>
+    /// <summary>Copies a table, with newer node lists and the owners of some slots from another table.</summary>
+    /// <param name="table">The table to copy.</param>
     /// <param name="other">The other table.</param>
     /// <param name="decide">For each slot, whether the other table's owners win, and the new version.</param>
     private static ShardTable Combine(
-        ShardTable table, ShardTable other, Func<int, (bool IsOther, long Version)> decide)
+        ShardTable table, ShardTable other, Func<int, (bool TakesOther, long Version)> decide)
     {
         List<ShardGroup> groups = [.. table.Groups.Select(group => other.Find(group.Id) is { } known
             && known.Version > group.Version ? group with { Nodes = known.Nodes, Version = known.Version } : group)];
-        bool hasMoved = false;
+        bool ownersChanged = false;
         SlotOwners owners = new();
         ShardTable[] sources = new ShardTable[KeySlot.Count];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            (bool isOther, owners.Versions[slot]) = decide(slot);
-            sources[slot] = isOther ? other : table;
-            hasMoved |= isOther && !HasSameOwners(table, other, slot);
+            (bool takesOther, owners.Versions[slot]) = decide(slot);
+            sources[slot] = takesOther ? other : table;
+            ownersChanged |= takesOther && !HasSameOwners(table, other, slot);
             foreach (SlotRole role in Roles)
                 owners.Set(slot, role, NumberOf(sources[slot].Owner(slot, role)));
         }
 
-        for (int i = 0; hasMoved && i < groups.Count; i++)
+        for (int i = 0; ownersChanged && i < groups.Count; i++)
             groups[i] = groups[i] with { Ranges = owners.RangesOf(i + 1, slot => sources[slot].SessionOf(slot)) };
 
         return ShardTable.Restore(table.Own.Id, groups, owners.Versions, table.Successors);
 
-        // An unknown group that has a slot is added to the table.
+        // Returns the group's 1-based position, or 0 for null. A group that is not yet listed is appended.
         int NumberOf(ShardGroup? group)
         {
             if (group is null)
