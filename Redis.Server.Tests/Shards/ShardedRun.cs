@@ -9,7 +9,8 @@ namespace Redis.Server.Tests.Shards;
 
 /// <summary>
 /// Three simulated groups under skewed clocks, partitions, crashes, restores, slot moves and changes of coordinator,
-/// while clients increment counters and users are created and deleted.
+/// while clients increment counters and users are created and deleted. Once in each run, a group is emptied, removed
+/// and added again.
 /// </summary>
 /// <remarks>
 /// The rules: at most one group owns a slot; a counter never goes back, unless a group that held its slot was restored;
@@ -22,6 +23,7 @@ internal sealed class ShardedRun : IDisposable
     private static readonly string[] Keys = ["a", "b", "c", "d"];
     private static readonly int[] Slots = [.. Keys.Select(key => KeySlot.Of(Encoding.ASCII.GetBytes(key)))];
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan LivenessLimit = TimeSpan.FromMinutes(2);
 
     private readonly SimulatedShards _shards;
     private readonly SimulatedCluster _cluster;
@@ -36,6 +38,10 @@ internal sealed class ShardedRun : IDisposable
     private readonly List<string> _revoked = [];
     private int _nextUser;
     private bool _isEnding;
+
+    // The group that is being removed and added again, and whether it has been told to leave the cluster.
+    private int? _removed;
+    private bool _isRemovedAlone;
 
     private ShardedRun(int seed, Action<string>? trace)
     {
@@ -67,9 +73,16 @@ internal sealed class ShardedRun : IDisposable
 
         run.ChangeUser();
         run.TryRevokedUser();
+        int removalStep = run._random.Next(Steps);
         for (int step = 0; step < Steps; step++)
         {
-            run.Disturb(run._random.Next(3));
+            int group = run._random.Next(3);
+            int other = (group + 1 + run._random.Next(2)) % 3;
+            if (step == removalStep)
+                run.RemoveAndAddAgain(group, other);
+            else
+                run.Disturb(group, other);
+
             run._cluster.RunFor(run._random.Next(1500));
         }
 
@@ -79,9 +92,8 @@ internal sealed class ShardedRun : IDisposable
 
     public void Dispose() => _shards.Dispose();
 
-    private void Disturb(int group)
+    private void Disturb(int group, int other)
     {
-        int other = (group + 1 + _random.Next(2)) % 3;
         switch (_random.Next(14))
         {
             case < 4:
@@ -89,45 +101,148 @@ internal sealed class ShardedRun : IDisposable
                     reverts: _random.Next(3) == 0,
                     () => _random.Next(15) == 0));
                 break;
-            case < 6:
-                _cluster.Trace($"groups {group} and {other} are partitioned");
-                _shards.Cut(group, other);
-                After(8000, _cluster.Network.Heal);
+            case 4:
+                _snapshots[group] = _shards[group].TakeSnapshot() ?? _snapshots[group];
+                break;
+            case 5:
+                Restore(group);
                 break;
             case 6:
+                Restore(group);
+                Restore(other);
+                break;
+            default:
+                DisturbPair(group, other);
+                break;
+        }
+    }
+
+    /// <summary>The faults and changes of coordinator that need no third group.</summary>
+    private void DisturbPair(int group, int other)
+    {
+        switch (_random.Next(7))
+        {
+            case < 2:
+                Partition(group, other);
+                break;
+            case 2:
                 SimulatedNode node = _shards[group].Leader ?? AnyNode;
                 node.Crash();
                 After(4000, node.Start);
                 break;
-            case 7:
+            case 3:
                 TimeSpan skew = TimeSpan.FromSeconds(_random.Next(-600, 600));
                 _shards[group].Nodes.ToList().ForEach(one => one.ClockSkew = skew);
                 break;
-            case 8:
-                _snapshots[group] = _shards[group].TakeSnapshot() ?? _snapshots[group];
-                break;
-            case 9:
+            case 4:
                 Count("handovers", _shards[group].Call($"RAFT.SHARDGROUP HANDOVER {_shards[other].Id}") == "OK");
                 break;
-            case 10:
-                _shards.Cut(group, other);
-                After(8000, _cluster.Network.Heal);
+            case 5:
+                Partition(group, other);
                 long epoch = _shards[group].Leader?.Server.Context.Shards.Coordination.Position.Epoch ?? 0;
                 Count("takeovers", _shards[group].Call("RAFT.SHARDGROUP TAKEOVER") == "OK"
                     && _shards[group].Leader?.Server.Context.Shards.Coordination.Position.Epoch > epoch);
-                break;
-            case 11:
-                Restore(group);
-                break;
-            case 12:
-                Restore(group);
-                Restore(other);
                 break;
             default:
                 _cluster.Network.Heal();
                 break;
         }
     }
+
+    private void Partition(int group, int other)
+    {
+        _cluster.Trace($"groups {group} and {other} are partitioned");
+        _shards.Cut(group, other);
+        After(8000, _cluster.Network.Heal);
+    }
+
+    /// <summary>
+    /// Moves a group's slots to another and removes it, waits for a revocation, and gives it slots again. Meanwhile the
+    /// group is stopped, keeps running, or is told to leave the cluster.
+    /// </summary>
+    private void RemoveAndAddAgain(int group, int other)
+    {
+        (SimulatedShard leaving, int third) = (_shards[group], 3 - group - other);
+        if (_random.Next(2) == 0)
+            _shards.Groups.ToList().ForEach(one => one.Call($"RAFT.SHARDGROUP HANDOVER {leaving.Id}"));
+
+        _removed = group;
+        Empty(group, other, missesEnd: _random.Next(2) == 0);
+        int fate = _random.Next(3);
+        _isRemovedAlone = fate == 0;
+        _cluster.Trace($"group {group} is removed, and {(fate == 0 ? "told so" : fate == 1 ? "stopped" : "runs on")}");
+        if (_isRemovedAlone)
+            Repeat("leaving", () => leaving.Call($"RAFT.SHARDGROUP REPLACE 1 {leaving.Id} 0 0") == "OK");
+        else if (fate == 1)
+            leaving.Stop();
+
+        Count("removals of the coordinator", _shards[other].State.Coordination.Position.Owner == leaving.Id);
+        Count("removals that the group is told of", _isRemovedAlone);
+        Repeat("removing a group", () => _shards.Forget(group));
+        DisturbPair(other, third);
+        int revoked = _revoked.Count;
+        _cluster.RunUntil(() => _revoked.Count > revoked, LivenessLimit);
+        AddAgain(group, _revoked[^1]);
+        (_removed, _isRemovedAlone) = (null, false);
+        Count("removals");
+    }
+
+    /// <summary>A group that misses the end of its last move cannot hand over the coordinator role either.</summary>
+    private void Empty(int group, int to, bool missesEnd)
+    {
+        _cluster.Trace($"group {group} is emptied into group {to}{(missesEnd ? ", and misses the end" : "")}");
+        bool isCutOff = false;
+        _cluster.Stepped += CutOffOnceEmpty;
+        Repeat("emptying a group", () => _shards.Empty(group, to, () => isCutOff) || isCutOff);
+        _cluster.Stepped -= CutOffOnceEmpty;
+
+        void CutOffOnceEmpty(SimulatedNode node)
+        {
+            if (missesEnd && !isCutOff && _tables[group].Table is { Own.HasStableSlots: false }
+                && _tables[to].Table?.Find(_shards[group].Id) is { Ranges.Count: 0 })
+            {
+                isCutOff = true;
+                _shards.Cut(group, to);
+                _shards.Cut(group, 3 - group - to);
+            }
+        }
+    }
+
+    /// <summary>Before each step of the move, a user who was deleted meanwhile tries the group's first slot.</summary>
+    private void AddAgain(int group, string user)
+    {
+        _cluster.Trace($"group {group} is added again");
+        _cluster.Network.Heal();
+        _shards[group].Start();
+        Count("returns with a deleted user", _shards[group].Call($"AUTH {user} secret") == "OK");
+        if (_random.Next(2) == 0)
+            Partition(group, (group + 1 + _random.Next(2)) % 3);
+
+        // It also gets slots without a counter, so that later moves do not empty it.
+        int key = _random.Next(Keys.Length);
+        Repeat("adding a group", () => _shards.Reshard(Enumerable.Range(Slots[key], 10), group, isInterrupted: () =>
+        {
+            bool isDone = false;
+            TryUser(_shards[group].Leader ?? AnyNode, user, key, () => isDone = true);
+            _cluster.RunUntil(() => isDone);
+            return false;
+        }));
+    }
+
+    /// <summary>Repeats an operator's action until it succeeds, which it must once the current faults end.</summary>
+    private void Repeat(string what, Func<bool> action)
+    {
+        TimeSpan deadline = _cluster.Now + LivenessLimit;
+        while (!action())
+        {
+            if (_cluster.Now > deadline)
+                throw new SimulationException("liveness", $"{what} keeps failing");
+
+            _cluster.RunFor(1000);
+        }
+    }
+
+    private int GroupOf(SimulatedNode node) => (node.Id - 1) / _shards[0].Nodes.Count;
 
     /// <summary>
     /// If all groups lose their state at once, acknowledged changes are lost, so one always keeps it.
@@ -156,7 +271,7 @@ internal sealed class ShardedRun : IDisposable
 
     private void CheckOwners(SimulatedNode node)
     {
-        int group = (node.Id - 1) / _shards[0].Nodes.Count;
+        int group = GroupOf(node);
         ShardState state = node.Server.Context.Shards;
         ShardTable? table = state is { IsRestored: false, Table: { } known } && known.Own.Id == _shards[group].Id
             ? known : null;
@@ -212,7 +327,8 @@ internal sealed class ShardedRun : IDisposable
 
         Send(node, [line], replies =>
         {
-            bool isAcknowledged = replies is [{ Kind: not '-' }];
+            // A group that has left the cluster changes only its own users.
+            bool isAcknowledged = replies is [{ Kind: not '-' }] && !(_isRemovedAlone && GroupOf(node) == _removed);
             if (isAcknowledged && action == 0)
                 _users.Add(user);
 
@@ -228,13 +344,26 @@ internal sealed class ShardedRun : IDisposable
 
     private void TryRevokedUser()
     {
-        string? user = _revoked.Count == 0 ? null : _revoked[^Math.Min(_revoked.Count, 1 + _random.Next(4))];
-        Send(AnyNode, user is null ? ["PING"] : [$"AUTH {user} secret", "KEYS *"], replies =>
+        if (_revoked.Count == 0)
         {
-            if (replies is [{ Kind: not '-' }, { Kind: not '-' }])
-                Fail("revocation undone", $"{user} reads after its deletion was acknowledged");
-
             After(200, TryRevokedUser);
+            return;
+        }
+
+        string user = _revoked[^Math.Min(_revoked.Count, 1 + _random.Next(4))];
+        TryUser(AnyNode, user, _random.Next(Keys.Length), () => After(200, TryRevokedUser));
+    }
+
+    /// <summary>A group without slots may accept a deleted user's login, but must not serve a key to it.</summary>
+    private void TryUser(SimulatedNode node, string user, int key, Action onDone)
+    {
+        string[] reads = GroupOf(node) == _removed ? ["ASKING", $"GET {Keys[key]}"] : ["KEYS *"];
+        Send(node, [$"AUTH {user} secret", .. reads], replies =>
+        {
+            if (replies is [{ Kind: not '-' }, .., { Kind: not '-' }])
+                Fail("revocation undone", $"{user} runs {reads[^1]} at node {node.Id} after its acknowledged deletion");
+
+            onDone();
         });
     }
 

@@ -8,13 +8,17 @@ namespace Redis.Server.Tests.Shards;
 [Category("Long")]
 internal sealed class ShardedScheduleTests
 {
+    private const int Seeds = 9;
+
     [Test]
     public void GeneratedSchedulesBreakNoRule()
     {
-        Dictionary<string, int> counts = Sum(Enumerable.Range(1, 9).Select(seed => ShardedRun.Run(seed)));
+        Dictionary<string, int> counts = Sum(Enumerable.Range(1, Seeds).Select(seed => ShardedRun.Run(seed)));
 
-        Assert.That(counts.Keys,
-            Is.EquivalentTo(["writes", "revocations", "moves", "restores", "handovers", "takeovers"]));
+        Assert.That(counts.Keys, Is.EquivalentTo([
+            "writes", "revocations", "moves", "restores", "handovers", "takeovers", "removals",
+            "removals of the coordinator", "removals that the group is told of", "returns with a deleted user"]));
+        Assert.That(counts["removals"], Is.EqualTo(Seeds));
         Assert.That(counts.Values, Is.All.Positive);
     }
 

@@ -154,7 +154,36 @@ internal sealed class SimulatedShards : IDisposable
     /// <param name="to">Their target.</param>
     /// <param name="reverts">Whether unfinished moves are reverted.</param>
     /// <param name="isInterrupted">Asked before each step, whether the operator stops there.</param>
-    public bool Reshard(IEnumerable<int> slots, int to, bool reverts = false, Func<bool>? isInterrupted = null)
+    public bool Reshard(IEnumerable<int> slots, int to, bool reverts = false, Func<bool>? isInterrupted = null) =>
+        MoveSlots(_ => slots, to, reverts, isInterrupted);
+
+    /// <summary>Reverts unfinished moves, then moves all slots of a group. Returns false if a step fails.</summary>
+    public bool Empty(int group, int to, Func<bool> isInterrupted) =>
+        MoveSlots(plan => plan.SlotsOf(group), to, reverts: true, isInterrupted);
+
+    /// <summary>
+    /// Makes the other groups forget an emptied one, as the rebalance tool does. Returns whether they all have.
+    /// </summary>
+    public bool Forget(int group)
+    {
+        SimulatedShard[] others = [.. Groups.Where(other => other != this[group])];
+        (long Revision, ShardGroup Group, long Latest)[] states =
+            [.. others.Select(ReadState).OfType<(long, ShardGroup, long)>()];
+        if (states.Length < others.Length)
+            return false;
+
+        string words = string.Join(' ', new SlotPlan([.. states.Select(state => state.Group)])
+            .ToReplaceArguments([.. others.Select(other => other.Describe())], _session));
+        long latest = states.Max(state => state.Latest);
+        foreach ((int number, SimulatedShard other) in others.Index())
+            other.Call($"RAFT.SHARDGROUP REPLACEIF {states[number].Revision}/{latest} {words}");
+
+        return others.All(other => other.State.Table!.Find(this[group].Id) is null);
+    }
+
+    public void Dispose() => Cluster.Dispose();
+
+    private bool MoveSlots(Func<SlotPlan, IEnumerable<int>> slots, int to, bool reverts, Func<bool>? isInterrupted)
     {
         if (Groups.Select(ReadState).OfType<(long, ShardGroup Group, long Latest)>().ToArray() is var states
             && states.Length < Groups.Count)
@@ -165,7 +194,7 @@ internal sealed class SimulatedShards : IDisposable
         SlotPlan plan = new([.. states.Select(state => state.Group)]);
         long latest = states.Max(state => state.Latest);
         return plan.Unfinished.All(batch => reverts ? Revert(batch) : Move(batch))
-            && plan.PlanMove(slots, to).All(Move);
+            && plan.PlanMove(slots(plan), to).All(Move);
 
         bool Move(SlotBatch batch)
         {
@@ -218,8 +247,6 @@ internal sealed class SimulatedShards : IDisposable
             return false;
         }
     }
-
-    public void Dispose() => Cluster.Dispose();
 
     /// <summary>The reply to STATE; null if there is none, or the group is still restored.</summary>
     private static (long Revision, ShardGroup Group, long Latest)? ReadState(SimulatedShard group) =>
