@@ -252,6 +252,11 @@ internal sealed class ShardState : ISnapshotPart
             ? VersionStamp.FromClock(latest, _context.Now, known.Own.Id) : VersionStamp.Next(latest, known.Own.Id);
         ShardTable next = isForced ? TableMerge.Force(known, given, version)
             : TableMerge.Request(known, given, version);
+
+        // A group that leaves its cluster forgets the slots' versions, or it would never learn their owners again.
+        if (SupportsFences && isForced && given.Groups is [{ Ranges.Count: 0 }])
+            next = given;
+
         // REPLACEIF is refused in a restored group, and may not give a joining group stable slots.
         if (SupportsFences && !isForced
             && (IsRestored || (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))))
@@ -265,7 +270,10 @@ internal sealed class ShardState : ISnapshotPart
         if (SupportsFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
             Coordination.OnForcedToServe();
 
-        bool importsFirstSlots = known.Own.Ranges.Count == 0 && next.Own is { Ranges.Count: > 0, ServesSlots: false };
+        // If another group has a later table, this group's last migration may have ended without its knowledge.
+        bool mayBeEmpty = known.Own.Ranges.Count == 0 || (latest > known.HighestSlotVersion
+            && known.Own.Ranges.All(range => range.Role == SlotRole.Migrating));
+        bool importsFirstSlots = mayBeEmpty && next.Own is { Ranges.Count: > 0, ServesSlots: false };
         if (!SupportsFences || (isForced && error.Length == 0))
             Fence = Fence.None;
         else if (error.Length == 0 && HasOthers && importsFirstSlots)
