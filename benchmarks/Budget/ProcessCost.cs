@@ -12,17 +12,19 @@ internal readonly record struct ProcessCost(double UserMicroseconds, double Syst
 {
     private const double TickMicroseconds = 10_000; // USER_HZ is 100 on Linux, proc(5)
 
+    /// <summary>The user and system time of a process so far.</summary>
+    public static double CpuMicrosecondsOf(int process)
+    {
+        (double user, double system) = Times(process);
+        return user + system;
+    }
+
     public static ProcessCost Of(int process)
     {
-        string stat = File.ReadAllText($"/proc/{process}/stat");
-        string[] fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' '); // from the third field on
+        (double user, double system) = Times(process);
         double switches = Directory.EnumerateDirectories($"/proc/{process}/task")
             .Sum(thread => Sum($"{thread}/status", "voluntary_ctxt_switches:", "nonvoluntary_ctxt_switches:"));
-        return new ProcessCost(
-            TickMicroseconds * long.Parse(fields[11], CultureInfo.InvariantCulture),
-            TickMicroseconds * long.Parse(fields[12], CultureInfo.InvariantCulture),
-            switches,
-            Sum($"/proc/{process}/io", "write_bytes:"));
+        return new ProcessCost(user, system, switches, Sum($"/proc/{process}/io", "write_bytes:"));
     }
 
     public static ProcessCost operator -(ProcessCost after, ProcessCost before) => new(
@@ -30,6 +32,14 @@ internal readonly record struct ProcessCost(double UserMicroseconds, double Syst
         after.SystemMicroseconds - before.SystemMicroseconds,
         after.Switches - before.Switches,
         after.Written - before.Written);
+
+    private static (double User, double System) Times(int process)
+    {
+        string stat = File.ReadAllText($"/proc/{process}/stat");
+        string[] fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' '); // from the third field on
+        return (TickMicroseconds * long.Parse(fields[11], CultureInfo.InvariantCulture),
+            TickMicroseconds * long.Parse(fields[12], CultureInfo.InvariantCulture));
+    }
 
     private static double Sum(string file, params string[] names) => File.ReadLines(file)
         .Where(line => names.Any(name => line.StartsWith(name, StringComparison.Ordinal)))

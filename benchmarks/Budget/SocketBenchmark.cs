@@ -65,8 +65,8 @@ internal static class SocketBenchmark
         return new Sample((Microseconds(cluster) - before) / requests, figures.PerSecond);
     }
 
-    private static double Microseconds(MeasuredCluster cluster) => cluster.Nodes
-        .Select(node => ProcessCost.Of(node.ProcessId)).Sum(cost => cost.UserMicroseconds + cost.SystemMicroseconds);
+    private static double Microseconds(MeasuredCluster cluster) =>
+        cluster.Nodes.Sum(node => ProcessCost.CpuMicrosecondsOf(node.ProcessId));
 
     private readonly record struct Sample(double Microseconds, double PerSecond);
 }

@@ -17,7 +17,7 @@ internal sealed record BenchmarkPlan
     /// <summary>Runs all loads, not only those that have a goal.</summary>
     public bool IsWide { get; private init; }
 
-    /// <summary>Also measures latency at a fixed request rate of half the peak throughput.</summary>
+    /// <summary>Also measures latency at a fixed request rate (<see cref="LatencyBenchmark"/>).</summary>
     public bool HasOpenLoop { get; private init; }
 
     /// <summary>Uses TLS for clients and nodes, and for redis-server.</summary>

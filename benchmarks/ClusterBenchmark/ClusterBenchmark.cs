@@ -1,3 +1,4 @@
+using Benchmarks.Budget;
 using Benchmarks.Measuring;
 
 namespace Benchmarks.ClusterBenchmark;
@@ -8,9 +9,6 @@ namespace Benchmarks.ClusterBenchmark;
 /// </summary>
 internal static class ClusterBenchmark
 {
-    private const double OpenLoopShare = 0.5;
-    private const double OpenLoopSeconds = 5;
-
     /// <summary>Returns the exit code: 0 if all measurements completed, 2 if a ratio regressed severely.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
@@ -26,7 +24,7 @@ internal static class ClusterBenchmark
             using Targets targets = Targets.Start(plan, directory);
             List<Measurement> measurements = Measure(plan, targets, plan.Loads);
             Report.Print(measurements, Console.Out);
-            List<OpenLoopFigures> openLoop = plan.HasOpenLoop ? MeasureOpenLoop(targets, measurements) : [];
+            List<OpenLoopFigures> openLoop = plan.HasOpenLoop ? LatencyBenchmark.Run(plan, targets, measurements) : [];
             Report.Write(plan, measurements, openLoop);
             Console.WriteLine($"\nWritten to {plan.Output}");
             return plan.Recorded is { } recorded
@@ -80,33 +78,17 @@ internal static class ClusterBenchmark
         return measurements;
     }
 
-    /// <summary>Measures SET and GET at half of each target's throughput with 50 clients.</summary>
-    private static List<OpenLoopFigures> MeasureOpenLoop(Targets targets, List<Measurement> measurements)
-    {
-        List<OpenLoopFigures> all = [];
-        Console.WriteLine($"\nat half of the peak, a fixed rate for {OpenLoopSeconds} s: 50 %, 99 %, 99.9 % of replies within ms");
-        foreach (Measurement m in measurements.Where(
-            m => m.Load is { Command: "SET" or "GET", Clients: 50, Pipeline: 1, ValueBytes: 64 }))
-        {
-            foreach (int target in targets.Started.Where(target => target != Targets.Etcd))
-            {
-                (string host, int port) = targets.AddressOf(target);
-                using OpenLoop load = new(host, port);
-                load.Fill();
-                double rate = m.PerSecond(target) * OpenLoopShare;
-                OpenLoopFigures figures = new(m.Load.Command, Targets.NameOf(target), rate,
-                    load.Run(m.Load.Command == "SET", rate, OpenLoopSeconds));
-                Console.WriteLine($"  {figures.Command} {figures.Target,-10} {rate,8:N0}/s {figures.P50,8:F2} {figures.P99,8:F2} {figures.P999,8:F2}");
-                all.Add(figures);
-            }
-        }
-        return all;
-    }
-
     private static Figures RunOn(Targets targets, int target, Load load, int requests)
     {
         (string host, int port) = targets.AddressOf(target);
-        return target == Targets.Etcd ? EtcdLoad.Run(load, host, port)
-            : LoadGenerator.Run(load, host, port, requests, targets.ToolOptions);
+        if (target == Targets.Etcd)
+            return EtcdLoad.Run(load, host, port);
+
+        int? process = OperatingSystem.IsLinux() ? targets.ProcessOf(target) : null;
+        double? before = CpuSoFar();
+        Figures figures = LoadGenerator.Run(load, host, port, requests, targets.ToolOptions);
+        return figures with { CpuMicroseconds = (CpuSoFar() - before) / requests };
+
+        double? CpuSoFar() => process is { } id ? ProcessCost.CpuMicrosecondsOf(id) : null;
     }
 }

@@ -21,6 +21,9 @@ internal sealed class Measurement(Load load)
     public double? BaselineRatio =>
         _rounds[Targets.Baseline].Count > 0 ? PerSecond(Targets.Baseline) / PerSecond(Targets.Yardstick) : null;
 
+    /// <summary>The leader's processor time per request as a multiple of redis-server's, or null.</summary>
+    public double? CpuRatio => CpuMicroseconds(Targets.Cluster) / CpuMicroseconds(Targets.Yardstick);
+
     public bool? ReachesGoal => Load.Goal is { } goal ? ShareOfLimit >= goal : null;
 
     public IReadOnlyList<Figures> Rounds(int target) => _rounds[target];
@@ -30,4 +33,8 @@ internal sealed class Measurement(Load load)
     public double PerSecond(int target) => Medians.Of(_rounds[target].Select(f => f.PerSecond));
 
     public double P99(int target) => Medians.Of(_rounds[target].Select(f => f.P99));
+
+    public double? CpuMicroseconds(int target) =>
+        _rounds[target].Select(f => f.CpuMicroseconds).OfType<double>().ToArray() is { Length: > 0 } measured
+            ? Medians.Of(measured) : null;
 }

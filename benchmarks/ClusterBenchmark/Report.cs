@@ -12,7 +12,7 @@ internal static class Report
     public static void Print(IReadOnlyList<Measurement> measurements, TextWriter output)
     {
         output.WriteLine();
-        output.WriteLine($"{"load",-20} {"redis/s",12} {"cluster/s",12} {"ratio",7} {"limit/s",12} {"share",7} {"goal",6}         99 % within ms, redis and cluster");
+        output.WriteLine($"{"load",-20} {"redis/s",12} {"cluster/s",12} {"ratio",7} {"limit/s",12} {"share",7} {"goal",6}         p99 in ms and CPU in µs, redis and leader");
         foreach (Measurement m in measurements)
         {
             string verdict = m.ReachesGoal switch { true => "pass", false => "short", null => "" };
@@ -21,8 +21,8 @@ internal static class Report
             string etcd = m.Rounds(Targets.Etcd).Count > 0 ? $"   etcd {m.PerSecond(Targets.Etcd):N0}/s" : "";
             output.WriteLine(string.Create(CultureInfo.InvariantCulture,
                 $"{m.Load.Name,-20} {m.PerSecond(Targets.Yardstick),12:N0} {m.PerSecond(Targets.Cluster),12:N0} {m.Ratio,7:F2} {LimitOf(m),12:N0} {m.ShareOfLimit,7:F2} {m.Load.Goal,6:F2}  {verdict,-5} ")
-                + string.Create(
-                    CultureInfo.InvariantCulture, $"{m.P99(Targets.Yardstick),8:F2} {m.P99(Targets.Cluster),8:F2}{baseline}{etcd}"));
+                + string.Create(CultureInfo.InvariantCulture,
+                    $"{m.P99(Targets.Yardstick),8:F2} {m.P99(Targets.Cluster),8:F2} {m.CpuMicroseconds(Targets.Yardstick),8:F2} {m.CpuMicroseconds(Targets.Cluster),8:F2} {m.CpuRatio,5:F2}{baseline}{etcd}"));
         }
     }
 
@@ -47,6 +47,7 @@ internal static class Report
         new
         {
             circumstances = BenchmarkEnvironment.Now(),
+            redis = Yardstick.Version(),
             nodes = plan.Nodes,
             rounds = plan.Rounds,
             quick = plan.IsQuick,

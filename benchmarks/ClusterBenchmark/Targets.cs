@@ -18,6 +18,8 @@ internal sealed class Targets : IDisposable
 
     private readonly Stack<IDisposable> _started = new();
     private readonly SortedDictionary<int, Func<(string Host, int Port)>> _addresses = [];
+    private readonly Dictionary<int, MeasuredCluster> _clusters = [];
+    private int _yardstickProcess;
 
     /// <summary>What redis-benchmark needs to speak TLS; empty without.</summary>
     public IReadOnlyList<string> ToolOptions { get; private set; } = [];
@@ -46,6 +48,7 @@ internal sealed class Targets : IDisposable
             Yardstick yardstick = targets.Keep(Benchmarks.ClusterBenchmark.Yardstick.Start(
                 Path.Combine(directory, "yardstick"), FreePorts.Next(2), plan.WithTls ? plan.NodeOptions : []));
             targets._addresses.Add(Targets.Yardstick, () => (LocalClusterPlan.Host, yardstick.Port));
+            targets._yardstickProcess = yardstick.ProcessId;
             if (plan.Address is { } address)
                 targets._addresses.Add(Cluster, () => address);
             else
@@ -82,6 +85,15 @@ internal sealed class Targets : IDisposable
     /// <summary>A target's current address. A cluster's leader may have changed.</summary>
     public (string Host, int Port) AddressOf(int target) => _addresses[target]();
 
+    /// <summary>The process id of redis-server or of a cluster's leader; null for other targets.</summary>
+    public int? ProcessOf(int target) =>
+        target == Yardstick ? _yardstickProcess : _clusters.GetValueOrDefault(target)?.Leader.ProcessId;
+
+    /// <summary>The addresses of all nodes of a cluster, or else the target's one address.</summary>
+    public IEnumerable<(string Host, int Port)> NodesOf(int target) =>
+        _clusters.GetValueOrDefault(target)?.Nodes.Select(node => (LocalClusterPlan.Host, node.Port))
+            ?? [AddressOf(target)];
+
     public void Dispose()
     {
         while (_started.TryPop(out IDisposable? started))
@@ -99,6 +111,7 @@ internal sealed class Targets : IDisposable
     {
         MeasuredCluster cluster = Keep(MeasuredCluster.Start(program, plan.Nodes, directory, plan.NodeOptions));
         _addresses.Add(target, () => (LocalClusterPlan.Host, cluster.Leader.Port));
+        _clusters.Add(target, cluster);
     }
 
     private T Keep<T>(T started)

@@ -37,6 +37,14 @@ internal sealed class Yardstick : IDisposable
         return yardstick;
     }
 
+    /// <summary>The version of the redis-server on the PATH, such as "8.8.0".</summary>
+    public static string Version()
+    {
+        using Process process =
+            Process.Start(new ProcessStartInfo("redis-server", "--version") { RedirectStandardOutput = true })!;
+        return process.StandardOutput.ReadToEnd().Split(' ').First(word => word is ['v', '=', ..])[2..];
+    }
+
     public void Dispose()
     {
         _process.Kill();

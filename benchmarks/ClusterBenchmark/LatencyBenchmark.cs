@@ -1,0 +1,97 @@
+using Benchmarks.Measuring;
+using Benchmarks.StorageBenchmark;
+using Redis.Server.Frontend;
+using Redis.Server.Protocol;
+
+namespace Benchmarks.ClusterBenchmark;
+
+/// <summary>Measures latency at a fixed request rate, without and with snapshots, in interleaved rounds.</summary>
+internal static class LatencyBenchmark
+{
+    private const double ShareOfPeak = 0.5;
+    private const double Seconds = 4;
+    private const int SnapshotKeys = 1_000_000;
+    private const double SnapshotRate = 10_000;
+    private static readonly TimeSpan LongestSnapshot = TimeSpan.FromSeconds(60);
+
+    public static List<OpenLoopFigures> Run(BenchmarkPlan plan, Targets targets, List<Measurement> measurements)
+    {
+        Console.WriteLine("\nAt a fixed rate: p50, p99 and p99.9 in ms, medians of the rounds");
+        int[] compared = [Targets.Yardstick, Targets.Cluster];
+        List<OpenLoopFigures> all = [];
+        foreach (Measurement m in measurements.Where(
+            m => m.Load is { Command: "SET" or "GET", Clients: 50, Pipeline: 1, ValueBytes: 64 }))
+        {
+            Compare(m.Load.Command, target => m.PerSecond(target) * ShareOfPeak, takesSnapshot: false);
+        }
+
+        foreach (int target in compared)
+        {
+            new Dataset(SnapshotKeys, valueLength: 64).Fill(targets.AddressOf(target).Port);
+            WaitForSnapshots(targets, target);
+        }
+
+        Compare("SET", _ => SnapshotRate, takesSnapshot: true);
+        return all;
+
+        void Compare(string command, Func<int, double> rateOf, bool takesSnapshot)
+        {
+            (double P50, double P99, double P999)[][] rounds = [.. Enumerable.Range(0, plan.Rounds).Select(_ =>
+                compared.Select(target => Measure(targets, target, command, rateOf(target), takesSnapshot)).ToArray())];
+            foreach ((int i, int target) in compared.Index())
+            {
+                OpenLoopFigures figures = new(command, takesSnapshot, Targets.NameOf(target), Math.Round(rateOf(target)),
+                    Medians.Of(rounds.Select(round => round[i].P50)), Medians.Of(rounds.Select(round => round[i].P99)),
+                    Medians.Of(rounds.Select(round => round[i].P999)));
+                Console.WriteLine($"  {command} {figures.Target,-10} {figures.Rate,8:N0}/s {figures.P50,8:F2} "
+                    + $"{figures.P99,8:F2} {figures.P999,8:F2}{(takesSnapshot ? "  with a snapshot" : "")}");
+                all.Add(figures);
+            }
+        }
+    }
+
+    private static (double P50, double P99, double P999) Measure(Targets targets, int target, string command,
+        double rate, bool takesSnapshot)
+    {
+        (string host, int port) = targets.AddressOf(target);
+        using OpenLoop load = new(host, port);
+        load.Fill();
+        Task snapshots = takesSnapshot ? StartSnapshotsAsync(targets, target) : Task.CompletedTask;
+        (double, double, double) percentiles = load.Run(command == "SET", rate, Seconds);
+        snapshots.GetAwaiter().GetResult();
+        WaitForSnapshots(targets, target);
+        return percentiles;
+    }
+
+    /// <summary>
+    /// Once the load runs, makes redis-server rewrite its file, or all nodes take a snapshot. Nodes have the same log,
+    /// so in production they also reach the size limit together.
+    /// </summary>
+    private static async Task StartSnapshotsAsync(Targets targets, int target)
+    {
+        await Task.Delay(TimeSpan.FromSeconds(0.5));
+        foreach ((string host, int port) in targets.NodesOf(target))
+        {
+            using RespClient node = RespDialer.Open(host, port, TimeSpan.FromSeconds(10));
+            if (node.Call("BGREWRITEAOF") is { IsError: true } refusal)
+                throw new IOException($"BGREWRITEAOF was answered '{refusal.Text}'");
+        }
+    }
+
+    /// <summary>Keeps a snapshot that outlasts its round from disturbing the next measurement.</summary>
+    private static void WaitForSnapshots(Targets targets, int target)
+    {
+        foreach ((string host, int port) in targets.NodesOf(target))
+        {
+            using RespClient node = RespDialer.Open(host, port, TimeSpan.FromSeconds(10));
+            using CancellationTokenSource deadline = new(LongestSnapshot);
+            while (node.Call("INFO", "persistence").Text is { } info
+                && (info.Contains("rdb_bgsave_in_progress:1", StringComparison.Ordinal)
+                    || info.Contains("aof_rewrite_in_progress:1", StringComparison.Ordinal)))
+            {
+                if (deadline.Token.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(100)))
+                    throw new IOException($"The snapshot on port {port} did not end.");
+            }
+        }
+    }
+}
