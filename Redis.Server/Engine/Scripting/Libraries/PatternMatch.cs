@@ -265,8 +265,9 @@ internal ref struct PatternMatch
         if (index < 0 || index >= Count || _captures[index].Length == Unfinished)
             throw new LuaErrorException("invalid capture index");
         (int start, int length) = _captures[index];
-        return _text.Length - s >= length && _text.Slice(start, length).SequenceEqual(_text.Slice(s, length))
-            ? s + length : -1;
+
+        // A position capture has no text, so a back-reference to it never matches, as in Lua 5.1.
+        return length != Position && _text[s..].StartsWith(_text.Slice(start, length)) ? s + length : -1;
     }
 
     /// <summary>Returns the pattern position after one character class: a literal, '.', %x or [set].</summary>
