@@ -18,24 +18,37 @@ internal static partial class ClusterFigures
     public static string Make(string json)
     {
         using JsonDocument report = JsonDocument.Parse(json);
-        JsonElement circumstances = report.RootElement.GetProperty("circumstances");
+        JsonElement root = report.RootElement;
+        JsonElement circumstances = root.GetProperty("circumstances");
         StringBuilder text = new();
         text.Append(CultureInfo.InvariantCulture, $"""
             {Begin}
-            Medians of {report.RootElement.GetProperty("rounds").GetInt32()} interleaved rounds, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
+            Medians of {root.GetProperty("rounds").GetInt32()} interleaved rounds, Redis {root.GetProperty("redis").GetString()}, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
 
-            | load | one redis-server, requests/s | three nodes, requests/s | ratio | ratio to a minimal replication loop | three etcd nodes, requests/s |
-            |---|---|---|---|---|---|
+            | load | one redis-server, requests/s | three nodes, requests/s | ratio | ratio to a minimal replication loop | three etcd nodes, requests/s | CPU time per request, µs: redis-server, leader | ratio |
+            |---|---|---|---|---|---|---|---|
 
             """);
-        foreach (JsonElement load in report.RootElement.GetProperty("loads").EnumerateArray())
+        foreach (JsonElement load in root.GetProperty("loads").EnumerateArray())
         {
             string share = load.GetProperty("shareOfLimit") is { ValueKind: JsonValueKind.Number } number
                 ? number.GetDouble().ToString("F2", CultureInfo.InvariantCulture) : "";
             string etcd = load.GetProperty("etcd").GetArrayLength() > 0
                 ? Median(load, "etcd").ToString("N0", CultureInfo.InvariantCulture) : "";
+            double redis = Median(load, "yardstick", "CpuMicroseconds");
+            double leader = Median(load, "cluster", "CpuMicroseconds");
             text.Append(CultureInfo.InvariantCulture,
-                $"| {Words(load.GetProperty("name").GetString()!)} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} | {etcd} |\n");
+                $"| {Words(load.GetProperty("name").GetString()!)} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} | {etcd} | {redis:F1}, {leader:F1} | {leader / redis:F2} |\n");
+        }
+
+        text.Append("\n| load at a fixed rate | server | requests/s | p50, ms | p99, ms | p99.9, ms |\n");
+        text.Append("|---|---|---|---|---|---|\n");
+        foreach (JsonElement row in root.GetProperty("openLoop").EnumerateArray())
+        {
+            string snapshot = row.GetProperty("DuringSnapshot").GetBoolean() ? ", with a snapshot" : "";
+            string server = row.GetProperty("Target").GetString() == "cluster" ? "three nodes" : "one redis-server";
+            text.Append(CultureInfo.InvariantCulture,
+                $"| {row.GetProperty("Command").GetString()}{snapshot} | {server} | {row.GetProperty("Rate").GetDouble():N0} | {row.GetProperty("P50").GetDouble():F1} | {row.GetProperty("P99").GetDouble():F1} | {row.GetProperty("P999").GetDouble():F1} |\n");
         }
 
         return text.Append(End).ToString();
@@ -51,9 +64,8 @@ internal static partial class ClusterFigures
             string.Create(CultureInfo.InvariantCulture, $"{load.GetProperty("ratio").GetDouble():F2}")])];
     }
 
-    private static double Median(JsonElement load, string target) =>
-        Medians.Of(load.GetProperty(target).EnumerateArray()
-            .Select(round => round.GetProperty("PerSecond").GetDouble()));
+    private static double Median(JsonElement load, string target, string figure = "PerSecond") =>
+        Medians.Of(load.GetProperty(target).EnumerateArray().Select(round => round.GetProperty(figure).GetDouble()));
 
     /// <summary>Turns "SET c=50 P=16" into a readable label.</summary>
     private static string Words(string name) => Name().Replace(name, match =>
