@@ -16,11 +16,11 @@ internal sealed class SendWindow
     private const long MaxBytes = 1L << 40;
 
     // The round-trip time of the link without queueing.
-    private TimeSpan _latency = TimeSpan.MaxValue;
+    private TimeSpan _baseLatency = TimeSpan.MaxValue;
 
     // The round being measured (0 for none), and when it was sent.
     private long _round;
-    private TimeSpan _sent;
+    private TimeSpan _sentAt;
 
     /// <summary>The window size in bytes.</summary>
     public long Bytes { get; private set; } = InitialBytes;
@@ -29,7 +29,7 @@ internal sealed class SendWindow
     public bool CanMeasure => _round == 0;
 
     /// <summary>Starts a measurement with the first message that carries a new round.</summary>
-    public void StartMeasurement(long round, TimeSpan now) => (_round, _sent) = (round, now);
+    public void StartMeasurement(long round, TimeSpan now) => (_round, _sentAt) = (round, now);
 
     /// <summary>Completes the measurement if the peer has echoed its round, and adjusts the window.</summary>
     public void OnReply(long round, TimeSpan now, TimeSpan electionTimeout)
@@ -39,9 +39,9 @@ internal sealed class SendWindow
 
         // The base latency is the lowest delay seen. But the link may have become slower, so the estimate is reset
         // whenever the window has its minimum size. At that size, no data queues on the link.
-        TimeSpan delay = now - _sent;
-        _latency = delay < _latency || Bytes == MinBytes ? delay : _latency;
-        TimeSpan queued = delay - _latency;
+        TimeSpan delay = now - _sentAt;
+        _baseLatency = delay < _baseLatency || Bytes == MinBytes ? delay : _baseLatency;
+        TimeSpan queued = delay - _baseLatency;
         if (queued > electionTimeout / 4 || delay > electionTimeout / 2)
             Bytes = Math.Max(MinBytes, Bytes / 2);
         else if (queued <= electionTimeout / 8)

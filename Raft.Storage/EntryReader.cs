@@ -13,7 +13,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     public const int WindowSize = 64 * 1024;
 
     // Load collects a window's entries in this list, and then stores them in the array below.
-    private readonly List<LogEntry> _window = [];
+    private readonly List<LogEntry> _loading = [];
     private LogEntry[] _slice = [];
 
     /// <summary>Returns consecutive entries from an index on, up to the end of one window.</summary>
@@ -77,14 +77,14 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             if (LogRecord.ChecksumIn(whole.Span) != LogRecord.ChecksumOf(whole.Span, segment.Salt))
                 break;
 
-            _window.Add(new LogEntry(record.Id, (EntryType)record.Kind, record.Time, whole[LogRecord.HeadSize..]));
+            _loading.Add(new LogEntry(record.Id, (EntryType)record.Kind, record.Time, whole[LogRecord.HeadSize..]));
         }
 
-        if (_window.Count == 0)
+        if (_loading.Count == 0)
             throw Damaged(segment, start.Offset, $"entry {first} cannot be read there any more");
 
-        _slice = [.. _window];
-        _window.Clear();
+        _slice = [.. _loading];
+        _loading.Clear();
     }
 
     /// <summary>Reads into a new array rather than a pooled one, because callers may keep the payloads.</summary>

@@ -113,7 +113,7 @@ internal sealed class EntryTable
     public void TruncateAfter(EntryId last)
     {
         for (long index = Math.Max(last.Index + 1, _firstCached); index <= Last.Index; index++)
-            Drop(index, ChunkOf(index));
+            Uncache(index, ChunkOf(index));
 
         long keptChunks = last.Index > Base.Index ? (last.Index >> ChunkBits) - _firstChunk + 1 : 0;
         RemoveChunks((int)keptChunks, _chunks.Count - (int)keptChunks);
@@ -141,7 +141,7 @@ internal sealed class EntryTable
         RemoveChunks(0, (int)wholeChunks);
         long firstLeft = (_firstChunk + wholeChunks) << ChunkBits;
         for (long index = Math.Max(Math.Max(_firstCached, Base.Index + 1), firstLeft); index <= through.Index; index++)
-            Drop(index, _chunks[0]);
+            Uncache(index, _chunks[0]);
 
         _firstChunk += wholeChunks;
         if (through.Index == Last.Index)
@@ -170,7 +170,7 @@ internal sealed class EntryTable
         while (_cacheBytes > maxBytes && _firstCached <= through && _firstCached <= Last.Index
             && PositionAt(_firstCached) < durable)
         {
-            Drop(_firstCached, ChunkOf(_firstCached));
+            Uncache(_firstCached, ChunkOf(_firstCached));
 
             // Slot 0 starts a new chunk, so the previous chunk has no cached entries left.
             if (Slot(++_firstCached) == 0)
@@ -231,7 +231,7 @@ internal sealed class EntryTable
     }
 
     /// <summary>Removes one entry from the cache.</summary>
-    private void Drop(long index, Chunk chunk)
+    private void Uncache(long index, Chunk chunk)
     {
         ref LogEntry entry = ref chunk.Entries![Slot(index)];
         AddToCacheTotals(chunk, -1, -entry.Payload.Length);

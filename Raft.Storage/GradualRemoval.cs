@@ -19,19 +19,19 @@ internal sealed class GradualRemoval
 
     private readonly string _linkPath;
 
-    private GradualRemoval(string name) => _linkPath = name;
+    private GradualRemoval(string linkPath) => _linkPath = linkPath;
 
     /// <summary>
-    /// Creates a temporary hard link, at the path <paramref name="name"/>, to a file that is about to be replaced.
+    /// Creates a temporary hard link, at the path <paramref name="linkPath"/>, to a file that is about to be replaced.
     /// </summary>
     /// <returns>Null if the file is small or cannot be linked; it is then freed at once.</returns>
-    public static GradualRemoval? Begin(string path, string name)
+    public static GradualRemoval? Begin(string path, string linkPath)
     {
         try
         {
             // The target of a symbolic link is not ours to truncate.
             return OperatingSystem.IsLinux() && new FileInfo(path) is { LinkTarget: null, Length: > Step }
-                && LibC.Link(path, name) == 0 ? new GradualRemoval(name) : null;
+                && LibC.Link(path, linkPath) == 0 ? new GradualRemoval(linkPath) : null;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
@@ -46,7 +46,7 @@ internal sealed class GradualRemoval
     /// <returns>Whether the file was truncated in steps.</returns>
     public bool End()
     {
-        bool isEmptied = TryEmpty();
+        bool isEmptied = TryTruncateInSteps();
         try
         {
             File.Delete(_linkPath);
@@ -59,7 +59,7 @@ internal sealed class GradualRemoval
         return isEmptied;
     }
 
-    private bool TryEmpty()
+    private bool TryTruncateInSteps()
     {
         try
         {

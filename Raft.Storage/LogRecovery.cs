@@ -25,7 +25,7 @@ internal sealed class LogRecovery
     private readonly List<string> _warnings = [];
 
     // For each segment with records, the offset at which its valid records end.
-    private readonly List<(uint Segment, long Bytes)> _used = [];
+    private readonly List<(uint Segment, long Bytes)> _usedBytes = [];
 
     private readonly EntryTable _entries = new();
     private readonly RaftLogOptions? _options;
@@ -161,7 +161,7 @@ internal sealed class LogRecovery
 
             LogPosition stop = new(segment.Sequence, (uint)offset);
             if (offset > SegmentFile.HeaderSize)
-                _used.Add((segment.Sequence, offset));
+                _usedBytes.Add((segment.Sequence, offset));
 
             if (IsTail(i, reader, stop))
                 break;
@@ -318,7 +318,7 @@ internal sealed class LogRecovery
             segment.File.Sync();
         }
 
-        Tail = new LogTail(_end, [.. _used.Where(u => u.Segment < _end.Segment)]);
+        Tail = new LogTail(_end, [.. _usedBytes.Where(u => u.Segment < _end.Segment)]);
         RemoveUnused();
     }
 
@@ -330,7 +330,7 @@ internal sealed class LogRecovery
     {
         long from = segment.Sequence == _provenDurable.Segment
             ? Math.Max(_provenDurable.Offset, SegmentFile.HeaderSize) : SegmentFile.HeaderSize;
-        long to = segment.Sequence == _end.Segment ? _end.Offset : _used.Find(u => u.Segment == segment.Sequence).Bytes;
+        long to = segment.Sequence == _end.Segment ? _end.Offset : _usedBytes.Find(u => u.Segment == segment.Sequence).Bytes;
         byte[] buffer = new byte[64 * 1024];
         while (from < to)
         {

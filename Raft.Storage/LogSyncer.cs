@@ -181,7 +181,7 @@ internal sealed class LogSyncer : IDisposable
         Statistics.Begin();
         try
         {
-            CheckPresence();
+            CheckDirectory();
             Write();
             Sync();
             _isMarked = !_batch.ChangesLog;
@@ -228,7 +228,7 @@ internal sealed class LogSyncer : IDisposable
                 SwitchSegment(position);
             }
 
-            if (length < WriteBatch.ReferencedPayload)
+            if (length < WriteBatch.MinReferencedPayloadSize)
             {
                 int next = end + LogRecord.HeadSize + length;
                 LogRecord.Seal(block[end..next], _synced, default, _segment!.Salt);
@@ -307,7 +307,7 @@ internal sealed class LogSyncer : IDisposable
         _synced = _written;
     }
 
-    private void CheckPresence()
+    private void CheckDirectory()
     {
         if (Platform.ElapsedSince(_presenceChecked) >= PresenceCheckInterval)
         {

@@ -33,7 +33,7 @@ internal sealed class LogWriter
         _last = last;
         _base = @base;
         _firstLive = firstLive ?? _next;
-        CountBytes();
+        UpdateLiveBytes();
     }
 
     /// <summary>Bytes of the records that compaction has not discarded.</summary>
@@ -56,7 +56,7 @@ internal sealed class LogWriter
     }
 
     /// <summary>The bytes written to a full segment; 0 for the current segment or a discarded one.</summary>
-    public long BytesOfFull(uint segment)
+    public long BytesOfFullSegment(uint segment)
     {
         lock (_gate)
             return _fullSegments.FirstOrDefault(full => full.Segment == segment).Bytes;
@@ -68,7 +68,7 @@ internal sealed class LogWriter
         {
             LogPosition position = Put((RecordKind)entry.Type, entry.Id, entry.Time, entry.Payload);
             _last = entry.Id;
-            Changed();
+            OnLogChanged();
             return position;
         }
     }
@@ -80,7 +80,7 @@ internal sealed class LogWriter
         {
             Put(RecordKind.Truncate, last, 0, default);
             _last = last;
-            Changed();
+            OnLogChanged();
         }
     }
 
@@ -95,7 +95,7 @@ internal sealed class LogWriter
             Put(RecordKind.Compact, through, 0, default);
             _base = through;
             Free(firstLive);
-            Changed();
+            OnLogChanged();
         }
     }
 
@@ -110,7 +110,7 @@ internal sealed class LogWriter
             _base = snapshot;
             _last = snapshot;
             Free(null);
-            Changed();
+            OnLogChanged();
         }
     }
 
@@ -134,7 +134,7 @@ internal sealed class LogWriter
             while (_next.Segment <= segment)
                 BeginSegment();
 
-            CountBytes();
+            UpdateLiveBytes();
         }
     }
 
@@ -145,7 +145,7 @@ internal sealed class LogWriter
         {
             Put(RecordKind.Mark, _last, 0, default);
             Free(firstLive);
-            CountBytes();
+            UpdateLiveBytes();
         }
     }
 
@@ -219,7 +219,7 @@ internal sealed class LogWriter
         Volatile.Write(ref _appended, _appended + record.Size);
 
         // The batch keeps a reference to a large payload instead of a copy.
-        if (payload.Length >= WriteBatch.ReferencedPayload)
+        if (payload.Length >= WriteBatch.MinReferencedPayloadSize)
         {
             record.Write(_filling.Reserve(LogRecord.HeadSize));
             _filling.Reference(payload);
@@ -245,13 +245,13 @@ internal sealed class LogWriter
         }
     }
 
-    private void Changed()
+    private void OnLogChanged()
     {
         _filling.ChangesLog = true;
-        CountBytes();
+        UpdateLiveBytes();
     }
 
-    private void CountBytes() => Volatile.Write(ref _liveBytes, _fullBytes + _next.Offset - _firstLive.Offset);
+    private void UpdateLiveBytes() => Volatile.Write(ref _liveBytes, _fullBytes + _next.Offset - _firstLive.Offset);
 }
 
 /// <summary>The position at which a recovered log continues, and the used bytes of the earlier segments.</summary>

@@ -10,19 +10,19 @@ internal sealed class PositionTable(int size)
     private const int GroupBits = 5;
 
     // The first position of each group, and the offset of each entry from that position.
-    private readonly ulong[] _groups = new ulong[size >> GroupBits];
-    private ushort[]? _distances = new ushort[size];
+    private readonly ulong[] _groupStarts = new ulong[size >> GroupBits];
+    private ushort[]? _offsets = new ushort[size];
 
     // The full positions, which replace the offsets; null as long as all offsets fit.
-    private ulong[]? _wide;
+    private ulong[]? _fullPositions;
     private bool _isEmpty = true;
 
-    public ulong this[int slot] => _wide is { } wide ? wide[slot] : _groups[slot >> GroupBits] + _distances![slot];
+    public ulong this[int slot] => _fullPositions is { } wide ? wide[slot] : _groupStarts[slot >> GroupBits] + _offsets![slot];
 
     /// <summary>Stores the position of the next entry. Slots must be set in ascending order.</summary>
     public void Set(int slot, ulong position)
     {
-        ref ulong first = ref _groups[slot >> GroupBits];
+        ref ulong first = ref _groupStarts[slot >> GroupBits];
 
         // The first entry of a group sets its base position. In an empty table, that entry may be in any slot.
         if (_isEmpty || (slot & ((1 << GroupBits) - 1)) == 0)
@@ -31,26 +31,26 @@ internal sealed class PositionTable(int size)
             _isEmpty = false;
         }
 
-        if (_wide is null && position - first > ushort.MaxValue)
+        if (_fullPositions is null && position - first > ushort.MaxValue)
         {
-            _wide = new ulong[size];
+            _fullPositions = new ulong[size];
             for (int i = 0; i < slot; i++)
-                _wide[i] = _groups[i >> GroupBits] + _distances![i];
+                _fullPositions[i] = _groupStarts[i >> GroupBits] + _offsets![i];
 
-            _distances = null;
+            _offsets = null;
         }
 
-        if (_wide is null)
-            _distances![slot] = (ushort)(position - first);
+        if (_fullPositions is null)
+            _offsets![slot] = (ushort)(position - first);
         else
-            _wide[slot] = position;
+            _fullPositions[slot] = position;
     }
 
     /// <summary>Empties the table for reuse.</summary>
     public void Clear()
     {
         _isEmpty = true;
-        _wide = null;
-        _distances ??= new ushort[size];
+        _fullPositions = null;
+        _offsets ??= new ushort[size];
     }
 }

@@ -26,8 +26,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     private readonly EntryReader _reader;
     private readonly FreeSpaceTracker _freeSpace;
     private long _maxCacheBytes;
-    private long _released;
-    private long _durable;
+    private long _appliedIndex;
+    private long _durableIndex;
 
     private RaftLog(DataDirectory directory, RaftLogOptions options, LogRecovery recovery)
     {
@@ -39,7 +39,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
             _entries.FirstPosition);
         _syncer = new LogSyncer(directory, options, _writer, _segments, _freeSpace, recovery.Tail.Next);
         _maxCacheBytes = options.MaxCacheBytes;
-        _durable = _entries.Last.Index;
+        _durableIndex = _entries.Last.Index;
         Warnings = recovery.Warnings;
     }
 
@@ -61,10 +61,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
         get
         {
             LogPosition durable = _syncer.Durable;
-            while (_durable < Last.Index && _entries.PositionAt(_durable + 1) < durable)
-                _durable++;
+            while (_durableIndex < Last.Index && _entries.PositionAt(_durableIndex + 1) < durable)
+                _durableIndex++;
 
-            return _entries.IdAt(_durable);
+            return _entries.IdAt(_durableIndex);
         }
     }
 
@@ -249,7 +249,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
 
         EntryId last = _entries.IdAt(index - 1);
         _reader.Invalidate();
-        _durable = Math.Min(_durable, last.Index);
+        _durableIndex = Math.Min(_durableIndex, last.Index);
         _entries.TruncateAfter(last);
         _writer.Truncate(last);
     }
@@ -266,7 +266,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
             throw new ArgumentException($"The log does not hold entry {through}.", nameof(through));
 
         _reader.Invalidate();
-        _durable = Math.Max(_durable, through.Index);
+        _durableIndex = Math.Max(_durableIndex, through.Index);
         _entries.CompactThrough(through);
         _writer.Compact(through, _entries.FirstPosition);
         _syncer.Signal(); // frees disk space without waiting for the next entry
@@ -276,7 +276,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public void ResetTo(EntryId snapshot)
     {
         _reader.Invalidate();
-        _durable = snapshot.Index;
+        _durableIndex = snapshot.Index;
         _entries.ResetTo(snapshot);
         _writer.Reset(snapshot);
     }
@@ -299,10 +299,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public void ReleaseApplied(long index, long heldByAll = 0)
     {
         _entries.ReleaseRetired();
-        _released = Math.Max(_released, index);
+        _appliedIndex = Math.Max(_appliedIndex, index);
         LogPosition durable = _syncer.Durable;
-        _entries.Evict(Math.Min(NewestBytes, MaxCacheBytes), Math.Min(_released, heldByAll), durable);
-        _entries.Evict(MaxCacheBytes, _released, durable);
+        _entries.Evict(Math.Min(NewestBytes, MaxCacheBytes), Math.Min(_appliedIndex, heldByAll), durable);
+        _entries.Evict(MaxCacheBytes, _appliedIndex, durable);
     }
 
     /// <summary>
@@ -320,7 +320,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         LogPosition durable = _syncer.Durable;
         return segment == durable.Segment ? durable.Offset
-            : segment < durable.Segment ? _writer.BytesOfFull(segment) : SegmentFile.HeaderSize;
+            : segment < durable.Segment ? _writer.BytesOfFullSegment(segment) : SegmentFile.HeaderSize;
     }
 
     /// <summary>Ensures that all further records are written to segments after the given segment.</summary>

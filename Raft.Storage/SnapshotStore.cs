@@ -31,17 +31,17 @@ public sealed class SnapshotStore : IDisposable
     private readonly Lock _replacing = new(); // held for the whole of a replacement
     private readonly Lock _displacing = new(); // held while the snapshot's name is briefly absent
     private readonly Lock _gate = new(); // guards _latest and _id; held briefly
-    private readonly Lock _reception = new(); // guards _receiving and _arrived
+    private readonly Lock _receptionLock = new(); // guards _receiving and _arrived
     private byte[] _chunk = [];
     private IDiskFile? _latest;
     private SnapshotId _id;
     private volatile SnapshotChecksum? _checksum;
     private Reception? _receiving; // the snapshot whose chunks are arriving
     private Reception? _arrived; // the complete snapshot that awaits installation
-    private long _receptions;
-    private long _displacements;
+    private long _receptionCount;
+    private long _displacementCount;
     private long _receivedBytes;
-    private long _unfinished;
+    private long _unfinishedBytes;
     private bool _isClosed;
 
     private SnapshotStore(DataDirectory directory, string fileName)
@@ -87,8 +87,8 @@ public sealed class SnapshotStore : IDisposable
     /// </summary>
     internal long UnfinishedBytes
     {
-        get => Volatile.Read(ref _unfinished);
-        set => Volatile.Write(ref _unfinished, value);
+        get => Volatile.Read(ref _unfinishedBytes);
+        set => Volatile.Write(ref _unfinishedBytes, value);
     }
 
     /// <summary>The file's expected size and CRC; null until they are known. Readable from any thread.</summary>
@@ -216,12 +216,12 @@ public sealed class SnapshotStore : IDisposable
     /// <exception cref="IOException">The disk failed; what was received of this snapshot is dropped.</exception>
     public void StoreChunk(SnapshotId snapshot, long offset, ReadOnlySpan<byte> chunk)
     {
-        lock (_reception)
+        lock (_receptionLock)
         {
             if (offset == 0)
             {
                 _receiving?.Content.Dispose();
-                string temporary = $"{Path}.{++_receptions}{ReceivedSuffix}";
+                string temporary = $"{Path}.{++_receptionCount}{ReceivedSuffix}";
                 _receiving = new Reception(snapshot,
                     new SnapshotStream(this, snapshot.Last, temporary, _directory, reserve: 0));
             }
@@ -273,7 +273,7 @@ public sealed class SnapshotStore : IDisposable
     /// <summary>Discards the completely received snapshot, for example because it is corrupt.</summary>
     public void DropReceived()
     {
-        lock (_reception)
+        lock (_receptionLock)
         {
             _arrived?.Content.Dispose();
             _arrived = null;
@@ -395,7 +395,7 @@ public sealed class SnapshotStore : IDisposable
         {
             // A deleted file may keep its name until its last reader closes it, so give it a unique name first, which
             // cannot block the next replacement.
-            string obsolete = $"{Path}.{++_displacements}{FormerSuffix}";
+            string obsolete = $"{Path}.{++_displacementCount}{FormerSuffix}";
             disk.Rename(displaced, obsolete);
             disk.Delete(obsolete);
         }
@@ -427,7 +427,7 @@ public sealed class SnapshotStore : IDisposable
     /// <summary>Returns a completely received snapshot, detached so that further chunks cannot modify it.</summary>
     private SnapshotStream GetReceived(SnapshotId snapshot)
     {
-        lock (_reception)
+        lock (_receptionLock)
         {
             if (_receiving is not null && _receiving.Id == snapshot && _receiving.Content.Length == snapshot.Size)
             {

@@ -9,7 +9,7 @@ public sealed class SyncStatistics
     private long _totalTicks;
     private long _maxTicks;
     private long _lastTicks;
-    private long _running; // the timestamp at which the current write and sync began; 0 if there is none
+    private long _runningSince; // the timestamp at which the current write and sync began; 0 if there is none
 
     /// <summary>Number of syncs of the log file.</summary>
     public long FsyncCount => Volatile.Read(ref _count);
@@ -35,7 +35,7 @@ public sealed class SyncStatistics
     {
         get
         {
-            long started = Volatile.Read(ref _running);
+            long started = Volatile.Read(ref _runningSince);
             return started == 0 ? TimeSpan.Zero : Platform.ElapsedSince(started);
         }
     }
@@ -53,9 +53,9 @@ public sealed class SyncStatistics
         Volatile.Write(ref _maxTicks, 0);
     }
 
-    internal void Begin() => Volatile.Write(ref _running, Platform.Timestamp);
+    internal void Begin() => Volatile.Write(ref _runningSince, Platform.Timestamp);
 
-    internal void End() => Volatile.Write(ref _running, 0);
+    internal void End() => Volatile.Write(ref _runningSince, 0);
 
     internal void Count(TimeSpan elapsed)
     {

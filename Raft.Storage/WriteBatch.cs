@@ -8,7 +8,7 @@ namespace Raft.Storage;
 internal sealed class WriteBatch
 {
     /// <summary>A payload of this size or more is referenced instead of copied into the batch.</summary>
-    public const int ReferencedPayload = 64 * 1024;
+    public const int MinReferencedPayloadSize = 64 * 1024;
 
     private const int BlockSize = 256 * 1024;
     private const int MaxIdleBlocks = 4;

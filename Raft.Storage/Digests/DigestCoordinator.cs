@@ -35,7 +35,7 @@ internal sealed class DigestCoordinator(
     private long Now => replica.Time.Milliseconds();
 
     /// <summary>Starts a comparison now, or after the one in progress.</summary>
-    public void OnWanted(RaftServer server)
+    public void OnComparisonRequested(RaftServer server)
     {
         _isComparisonRequested = server.Role == RaftRole.Leader;
         OnTick(server);
@@ -89,7 +89,7 @@ internal sealed class DigestCoordinator(
     /// Handles a diverged member's request for a snapshot. The member repeats the request until it has one, and each
     /// call does the next step: verify the leader's own state, take a recent enough snapshot, send it.
     /// </summary>
-    public void OnReloadWanted(RaftServer server, int member)
+    public void OnSnapshotRequested(RaftServer server, int member)
     {
         if (server.Role != RaftRole.Leader
             || server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))

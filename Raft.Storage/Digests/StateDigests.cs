@@ -45,8 +45,8 @@ public sealed class StateDigests
     private volatile bool _isDiverged;
 
     // Whether the data files are being copied for diagnosis, and the thread that copies them.
-    private volatile bool _isPreserving;
-    private BackgroundThread? _preserver;
+    private volatile bool _isCopyingFiles;
+    private BackgroundThread? _copyThread;
 
     // The log index at which the leader has requested a digest.
     private long _awaitedIndex;
@@ -136,7 +136,7 @@ public sealed class StateDigests
         }
     }
 
-    internal void JoinPreserver(TimeSpan timeout) => _preserver?.Join(timeout);
+    internal void JoinCopyThread(TimeSpan timeout) => _copyThread?.Join(timeout);
 
     /// <summary>Called for every entry, after it was queued on the apply loop.</summary>
     internal void OnDelivered(long index)
@@ -162,10 +162,10 @@ public sealed class StateDigests
                 OnVerdict(server, DigestCodec.ReadVerdict(ref reader));
                 break;
             case PeerFrame.DigestWanted:
-                _coordinator?.OnWanted(server);
+                _coordinator?.OnComparisonRequested(server);
                 break;
             case PeerFrame.ReloadWanted:
-                _coordinator?.OnReloadWanted(server, from);
+                _coordinator?.OnSnapshotRequested(server, from);
                 break;
         }
     }
@@ -264,9 +264,9 @@ public sealed class StateDigests
         _logger.LogError(
             "This node's state differs from the majority's at entry {Index}. It serves nothing until it has reloaded "
             + "it, and copies its files to {Folder}", own.Index, _files.Folder);
-        _isPreserving = true;
+        _isCopyingFiles = true;
         Diverge(server);
-        _preserver = BackgroundThread.Start("diverged files", Preserve);
+        _copyThread = BackgroundThread.Start("diverged files", CopyFiles);
     }
 
     private void Diverge(RaftServer server)
@@ -283,7 +283,7 @@ public sealed class StateDigests
         DivergedChanged?.Invoke(isDiverged);
     }
 
-    private void Preserve()
+    private void CopyFiles()
     {
         try
         {
@@ -296,7 +296,7 @@ public sealed class StateDigests
             _logger.LogWarning("The copies in {Folder} are incomplete: {Reason}", _files.Folder, exception.Message);
         }
 
-        _isPreserving = false;
+        _isCopyingFiles = false;
     }
 
     private void OnTick(RaftServer server)
@@ -318,19 +318,19 @@ public sealed class StateDigests
     {
         _askAgainAt = Now + (long)server.Options.HeartbeatInterval.TotalMilliseconds;
         IFrameQueue? leader = server.Role == RaftRole.Leader ? null : _links.LinkTo(server.Leader)?.Queue;
-        if (server.NeedsSnapshot && !_isPreserving)
+        if (server.NeedsSnapshot && !_isCopyingFiles)
             DigestCodec.WriteEmpty(leader, PeerFrame.ReloadWanted);
 
         if (_calls.Exists(static call => call.Index == 0))
         {
             DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
-            _coordinator!.OnWanted(server);
+            _coordinator!.OnComparisonRequested(server);
         }
     }
 
     private void EndRepairIfDone(RaftServer server)
     {
-        if (!_isDiverged || server.NeedsSnapshot || _isPreserving)
+        if (!_isDiverged || server.NeedsSnapshot || _isCopyingFiles)
             return;
 
         try

@@ -138,7 +138,7 @@ internal sealed class OutstandingProposals<T>
     }
 
     /// <summary>Records that the leader has refused a proposal permanently.</summary>
-    public void RecordRefusal(long number, byte reason) => _refusals.Enqueue(reason, number);
+    public void RecordRefusal(long sequence, byte reason) => _refusals.Enqueue(reason, sequence);
 
     /// <summary>
     /// Removes the oldest proposal if it was refused. Refusals are reported in the order of the proposals.
@@ -173,9 +173,9 @@ internal sealed class OutstandingProposals<T>
     /// Removes the oldest proposal if the committed entry carries that proposal. Called for every entry.
     /// </summary>
     /// <param name="applied">The id of the entry.</param>
-    /// <param name="number">The entry's sequence number if this process proposed it, otherwise 0.</param>
+    /// <param name="sequence">The entry's sequence number if this process proposed it, otherwise 0.</param>
     /// <param name="waiter">The proposal's waiter.</param>
-    public bool TryResolve(EntryId applied, long number, out T waiter)
+    public bool TryResolve(EntryId applied, long sequence, out T waiter)
     {
         _appliedTerm = applied.Term;
         waiter = default!;
@@ -183,7 +183,7 @@ internal sealed class OutstandingProposals<T>
             return false;
 
         OutstandingProposal<T> oldest = Oldest;
-        if (applied != oldest.Entry && (number == 0 || number != oldest.Sequence))
+        if (applied != oldest.Entry && (sequence == 0 || sequence != oldest.Sequence))
             return false;
 
         waiter = TakeOldest();

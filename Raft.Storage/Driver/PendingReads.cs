@@ -39,7 +39,7 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     /// Called when the leader is lost. Keeps the reads that the host wants to retry with the next leader, and fails the
     /// others.
     /// </summary>
-    public void Fail()
+    public void OnLeaderLost()
     {
         _needsRetry = false;
         for (int left = _waiting.Count; left > 0; left--)

@@ -42,7 +42,7 @@ internal sealed class ProposalDeduplicator
 internal sealed class ProposerSession
 {
     private readonly Queue<(long Number, byte Reason)> _refused = new();
-    private long _last; // the highest sequence number that was appended or refused
+    private long _lastNumber; // the highest sequence number that was appended or refused
 
     /// <summary>
     /// False after the leader has deferred a proposal, that is, told the sender to retry it later. To preserve the
@@ -57,7 +57,7 @@ internal sealed class ProposerSession
     public bool IsNew(long number, out byte reason)
     {
         reason = 0;
-        if (number > _last)
+        if (number > _lastNumber)
             return true;
 
         foreach ((long refused, byte why) in _refused)
@@ -67,12 +67,12 @@ internal sealed class ProposerSession
     }
 
     /// <summary>Records that a proposal was appended.</summary>
-    public void RecordAppended(long number) => _last = number;
+    public void RecordAppended(long number) => _lastNumber = number;
 
     /// <summary>Records a refusal, which is repeated if the proposal is resent.</summary>
     public void Refuse(long number, byte reason)
     {
-        _last = number;
+        _lastNumber = number;
         _refused.Enqueue((number, reason));
     }
 

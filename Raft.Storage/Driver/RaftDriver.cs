@@ -38,7 +38,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly ILogger _logger;
     private readonly LogTrace _logTrace;
     private readonly PendingProposals<TWaiter> _pending = new();
-    private readonly ForwardedProposalHandler<TWaiter> _forwarded;
+    private readonly ForwardedProposalHandler<TWaiter> _forwardedProposalHandler;
     private readonly DurabilityTracker _durability;
     private readonly ThriftyReadQuorum _readQuorum;
     private readonly CommitNotifier _commitNotifier;
@@ -57,7 +57,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _host = host;
         _frameHandler = host as IFrameHandler;
         _logTrace = new LogTrace(_tracing);
-        _forwarded = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
+        _forwardedProposalHandler = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
         _durability = new DurabilityTracker(_links, time);
         Steps = new RaftSteps(this, time);
         // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly holds back the others.
@@ -141,7 +141,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public byte[] WithHeader(ReadOnlySpan<byte> payload) => _header.Wrap(Forwarding.Session, payload);
 
     /// <summary>Records that another member waits for the commit of an entry.</summary>
-    public void AwaitCommit(int node, EntryId entry) => _forwarded.AwaitCommit(node, entry);
+    public void AwaitCommit(int node, EntryId entry) => _forwardedProposalHandler.AwaitCommit(node, entry);
 
     /// <summary>Registers the waiter of an entry that this member has just appended.</summary>
     public void Await(EntryId entry, in TWaiter waiter) => _pending.Add(entry, waiter);
@@ -323,7 +323,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Reads.Confirm(readId);
     }
 
-    void IRaftCallbacks.ReadsFailed() => Reads.Fail();
+    void IRaftCallbacks.ReadsFailed() => Reads.OnLeaderLost();
 
     void IRaftCallbacks.StateChanged(in RaftChange change)
     {
@@ -417,7 +417,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 server.Receive(from, confirmation);
                 break;
             case PeerFrame.NamedProposals: // proposals that a follower has forwarded
-                if (_forwarded.Receive(server, Steps.Log!, from, ref reader, scratch.MayKeepFrame))
+                if (_forwardedProposalHandler.Receive(server, Steps.Log!, from, ref reader, scratch.MayKeepFrame))
                     ReplicateSoon(server);
 
                 break;
@@ -451,14 +451,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
             // Followers learn the outcome of what they sent to the old leader when they apply an entry of this term.
             foreach (Member member in server.Configuration.Members)
-                _forwarded.AwaitCommit(member.Id, new EntryId(server.Term, server.Cursors.Last));
+                _forwardedProposalHandler.AwaitCommit(member.Id, new EntryId(server.Term, server.Cursors.Last));
         }
 
         Reads.RetryWithNewLeader(server);
         if (!_isReplicationDeferred)
             Forwarding.Forward(server, Steps.Log!, _pending);
 
-        _forwarded.SendCommitIndex(server);
+        _forwardedProposalHandler.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
         LogCursors cursors = server.Cursors;
         _isApplyLagging = cursors.Applied < cursors.Committed && !server.NeedsSnapshot;

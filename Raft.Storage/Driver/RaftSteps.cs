@@ -35,9 +35,9 @@ internal interface IStepHost
 /// </summary>
 internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 {
-    private TimeSpan _timePassed;
+    private TimeSpan _lastTickAt;
     private long _reportedApplied;
-    private long _syncStarted;
+    private long _syncStartedThrough;
 
     /// <summary>For callers that compose a step from <see cref="Begin"/> and <see cref="End"/>.</summary>
     public Lock Lock { get; } = new();
@@ -53,7 +53,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     {
         Log = log;
         _reportedApplied = host.Applied;
-        _timePassed = time.Elapsed();
+        _lastTickAt = time.Elapsed();
         Server = create();
     }
 
@@ -134,10 +134,10 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
         // A leader syncs entries when it sends them, not when it appends them, so that one sync covers a whole batch.
         // Its SyncTarget is the last index that it has sent.
-        if (server.Role != RaftRole.Leader || server.SyncTarget > _syncStarted)
+        if (server.Role != RaftRole.Leader || server.SyncTarget > _syncStartedThrough)
         {
             Log!.StartSync();
-            _syncStarted = Log.Last.Index;
+            _syncStartedThrough = Log.Last.Index;
         }
     }
 
@@ -145,8 +145,8 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     public void AdvanceTime(RaftServer server)
     {
         TimeSpan now = time.Elapsed();
-        server.Periodic(now - _timePassed);
-        _timePassed = now;
+        server.Periodic(now - _lastTickAt);
+        _lastTickAt = now;
     }
 
     /// <summary>Drops the server after an input has thrown. Under the lock.</summary>

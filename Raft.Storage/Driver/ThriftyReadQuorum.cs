@@ -22,7 +22,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     private readonly OneShotTimer _timer = new(time, onDue);
 
     // The round number in the most recent reply from any voter.
-    private long _answered;
+    private long _lastAnsweredRound;
 
     /// <summary>
     /// Returns true if the message is a heartbeat that is not needed now, and keeps it for later. Returns false if the
@@ -57,13 +57,13 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     }
 
     /// <summary>Records a member's reply to a round.</summary>
-    public void OnReply(int from, long round) => Find(from).Answered = _answered = round;
+    public void OnReply(int from, long round) => Find(from).Answered = _lastAnsweredRound = round;
 
     /// <summary>Called when a round is confirmed. Voters that have not replied by then were not needed.</summary>
     public void OnRoundConfirmed()
     {
         foreach (Voter voter in _voters)
-            voter.IsSpare = voter.Answered < _answered;
+            voter.IsSpare = voter.Answered < _lastAnsweredRound;
     }
 
     /// <summary>Takes the next heartbeat that was held back.</summary>

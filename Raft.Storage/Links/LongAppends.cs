@@ -25,11 +25,11 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     private IFrameLane? _lane;
 
     // The large append in flight, without its entries, and the id of its last entry (None if there is no such append).
-    private AppendRequest _first;
-    private EntryId _last;
+    private AppendRequest _largeAppend;
+    private EntryId _largeAppendEnd;
 
     /// <summary>Whether a large append is in flight.</summary>
-    private bool IsInFlight => _last != EntryId.None && _lane is { HasEnded: false };
+    private bool IsInFlight => _largeAppendEnd != EntryId.None && _lane is { HasEnded: false };
 
     /// <summary>
     /// Sends an append over the lane if it is large or follows a large one. Returns what the main connection sends.
@@ -40,13 +40,13 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </param>
     public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
-        if (IsInFlight && message.Term == _first.Term && message.Previous.Index >= _first.Previous.Index)
+        if (IsInFlight && message.Term == _largeAppend.Term && message.Previous.Index >= _largeAppend.Previous.Index)
         {
             // Only entries after the large append are sent. Anything else becomes a heartbeat, so that the large append
             // is not sent twice.
-            bool hasLaterEntries = message.Previous.Index >= _last.Index && !message.Entries.IsEmpty;
-            Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _last), snapshotPermit);
-            return HeartbeatFor(message, _first.Previous);
+            bool hasLaterEntries = message.Previous.Index >= _largeAppendEnd.Index && !message.Entries.IsEmpty;
+            Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _largeAppendEnd), snapshotPermit);
+            return HeartbeatFor(message, _largeAppend.Previous);
         }
 
         if (PeerCodec.LengthOf(message) < minLargeBytes)
@@ -63,20 +63,20 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (_lane is null)
             return message;
 
-        _first = message with { Entries = default };
-        _last = message.Entries.Span[^1].Id;
+        _largeAppend = message with { Entries = default };
+        _largeAppendEnd = message.Entries.Span[^1].Id;
         Send(_lane, message, snapshotPermit);
-        return HeartbeatFor(message, _first.Previous);
+        return HeartbeatFor(message, _largeAppend.Previous);
     }
 
     /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
     public void OnReply(in AppendReply reply)
     {
         // The follower has either stored the large append or rejected it.
-        if (_last != EntryId.None && reply.Term >= _first.Term
-            && (reply.Match >= _last.Index || (!reply.Success && reply.Match == _first.Previous.Index)))
+        if (_largeAppendEnd != EntryId.None && reply.Term >= _largeAppend.Term
+            && (reply.Match >= _largeAppendEnd.Index || (!reply.Success && reply.Match == _largeAppend.Previous.Index)))
         {
-            _last = EntryId.None;
+            _largeAppendEnd = EntryId.None;
         }
     }
 
@@ -84,7 +84,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
 
     private static void Send(IFrameLane lane, in AppendRequest message, long snapshotPermit)
     {
-        (byte[] head, byte[] tail) = PeerCodec.Frame(message, snapshotPermit);
+        (byte[] head, byte[] tail) = PeerCodec.EncodeHeadAndTail(message, snapshotPermit);
         lane.Send(head, message.Entries.IsEmpty ? default : message.Entries.Span[^1].Payload, tail);
     }
 

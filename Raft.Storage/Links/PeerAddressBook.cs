@@ -8,14 +8,14 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <param name="members">The members, including this node.</param>
 /// <param name="self">This node's id.</param>
-/// <param name="own">This node's current address; empty if it is unknown.</param>
-internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, int self, string own)
+/// <param name="ownAddress">This node's current address; empty if it is unknown.</param>
+internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, int self, string ownAddress)
 {
     /// <summary>The addresses of an empty configuration.</summary>
     public static PeerAddressBook Empty { get; } = new([], 0, "");
 
     /// <summary>This node's current address, if it is known.</summary>
-    public string? Own => own.Length > 0 ? own : null;
+    public string? OwnAddress => ownAddress.Length > 0 ? ownAddress : null;
 
     /// <summary>The other members.</summary>
     public IEnumerable<Raft.Core.Member> Others => members.Where(member => member.Id != self);
@@ -26,7 +26,7 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
         get
         {
             string? before = members.FirstOrDefault(member => member.Id == self)?.Address;
-            return before is null || Own is null || HostPort.AreSame(before, own) ? null : before;
+            return before is null || OwnAddress is null || HostPort.AreSame(before, ownAddress) ? null : before;
         }
     }
 
@@ -38,7 +38,7 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     public IReadOnlyList<string> LikelyAddressesOf(Raft.Core.Member member, string? announced) =>
     [
         .. Distinct([announced, AddressOnOwnHost(member), member.Address])
-            .Where(address => !HostPort.AreSame(address, own)) // no peer can be at this node's own address
+            .Where(address => !HostPort.AreSame(address, ownAddress)) // no peer can be at this node's own address
             .DefaultIfEmpty(member.Address),
     ];
 
@@ -50,7 +50,7 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     /// <param name="taken">The addresses of connected members.</param>
     public IReadOnlyList<string> FallbackAddresses(IEnumerable<string> seeds, IEnumerable<string> taken) =>
         Distinct([.. seeds, .. members.Select(member => member.Address)])
-            .Where(address => !taken.Append(own).Any(other => HostPort.AreSame(address, other)))
+            .Where(address => !taken.Append(ownAddress).Any(other => HostPort.AreSame(address, other)))
             .ToArray();
 
     /// <summary>
@@ -63,7 +63,7 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
         if (FormerOwnAddress is not { } former)
             return null;
 
-        ((string before, _), (string now, _)) = (HostPort.Parse(former), HostPort.Parse(own));
+        ((string before, _), (string now, _)) = (HostPort.Parse(former), HostPort.Parse(ownAddress));
         (string host, int port) = HostPort.Parse(member.Address);
         return host == before && now != before ? string.Create(CultureInfo.InvariantCulture, $"{now}:{port}") : null;
     }

@@ -137,7 +137,7 @@ internal static class PeerCodec
     /// <summary>
     /// Encodes the parts of a frame before and after its last entry's payload, which can then be sent without a copy.
     /// </summary>
-    public static (byte[] Head, byte[] Tail) Frame(in AppendRequest message, long snapshotPermit)
+    public static (byte[] Head, byte[] Tail) EncodeHeadAndTail(in AppendRequest message, long snapshotPermit)
     {
         int length = LengthOf(message);
         byte[] tail = new byte[TailSize(message)];

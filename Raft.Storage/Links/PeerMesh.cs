@@ -20,7 +20,7 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
     public IReadOnlyList<PeerLink> Links => _links;
 
     /// <summary>This node's address as of the last configuration change, or null if it is unknown.</summary>
-    public string? OwnAddress => _addresses.Own;
+    public string? OwnAddress => _addresses.OwnAddress;
 
     /// <summary>The link to a node, or null if there is none.</summary>
     public PeerLink? LinkTo(int nodeId)
@@ -128,8 +128,8 @@ public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger
     /// Further addresses to try when a link cannot reach its node at the expected ones, in case members have swapped
     /// addresses: all known addresses that no connected link uses. Thread-safe.
     /// </summary>
-    internal IReadOnlyList<string> FallbackAddresses(PeerLink lost) => _addresses.FallbackAddresses(
-        host.SeedAddresses, _links.Where(link => link != lost && link.IsConnected).Select(link => link.Address));
+    internal IReadOnlyList<string> FallbackAddresses(PeerLink unreachable) => _addresses.FallbackAddresses(
+        host.SeedAddresses, _links.Where(link => link != unreachable && link.IsConnected).Select(link => link.Address));
 
     /// <summary>Creates, updates and closes links to match the current members and inbound connections.</summary>
     private void Rebuild()

@@ -51,7 +51,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     private int _filled;
     private int _sent;
     private int _toSend;
-    private long _waiting;
+    private long _queuedBytes;
     private long _capacity;
     private long _appended;
     private bool _isSending;
@@ -60,7 +60,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     private Completion? _emptied;
 
     /// <summary>The bytes appended and not yet sent.</summary>
-    public long QueuedBytes => Volatile.Read(ref _waiting);
+    public long QueuedBytes => Volatile.Read(ref _queuedBytes);
 
     /// <summary>The memory held in buffers, in bytes.</summary>
     public long Capacity => Volatile.Read(ref _capacity);
@@ -123,7 +123,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
 
             _full.Enqueue(new Block(buffer, length));
             _capacity += buffer.Length;
-            _waiting += length;
+            _queuedBytes += length;
             _appended += length;
         }
     }
@@ -154,11 +154,11 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         ReadOnlyMemory<byte> part;
         lock (_lock)
         {
-            if (_isSending || _isClosed || _waiting == 0)
+            if (_isSending || _isClosed || _queuedBytes == 0)
                 return;
 
             _isSending = true;
-            part = NextLocked();
+            part = NextPartLocked();
         }
 
         _ = PumpAsync(part);
@@ -169,7 +169,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     {
         lock (_lock)
         {
-            if (_isClosed || _waiting == 0)
+            if (_isClosed || _queuedBytes == 0)
                 return Task.CompletedTask;
 
             _emptied ??= new Completion();
@@ -184,7 +184,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         lock (_lock)
         {
             _shutsDownWhenSent = true;
-            isSent = _waiting == 0;
+            isSent = _queuedBytes == 0;
         }
 
         if (isSent)
@@ -218,7 +218,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
         {
             _isClosed = true;
             _filled = 0;
-            _waiting = 0;
+            _queuedBytes = 0;
             while (_full.TryDequeue(out Block block))
                 ReleaseLocked(block.Buffer);
 
@@ -269,9 +269,9 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             BytesSent += length;
             Sends++;
             _sent += length;
-            _waiting = Math.Max(0, _waiting - length); // already 0 if the queue was closed during the send
-            if (_waiting > 0)
-                return (NextLocked(), false);
+            _queuedBytes = Math.Max(0, _queuedBytes - length); // already 0 if the queue was closed during the send
+            if (_queuedBytes > 0)
+                return (NextPartLocked(), false);
 
             _isSending = false;
             ReleaseLargeSendBufferLocked();
@@ -287,7 +287,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     }
 
     /// <summary>Returns the next part to send. The queue must not be empty.</summary>
-    private ReadOnlyMemory<byte> NextLocked()
+    private ReadOnlyMemory<byte> NextPartLocked()
     {
         if (_sent == _toSend)
         {
@@ -318,7 +318,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
 
         Span<byte> reserved = _filling.AsSpan(_filled, length);
         _filled += length;
-        _waiting += length;
+        _queuedBytes += length;
         _appended += length;
         return reserved;
     }

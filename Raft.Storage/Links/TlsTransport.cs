@@ -46,13 +46,13 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
 
     public override void Shutdown()
     {
-        if (!TryNotify(thenClose: false))
+        if (!TryBeginCloseNotify(thenClose: false))
             base.Shutdown();
     }
 
     public override void Close()
     {
-        if (!TryNotify(thenClose: true))
+        if (!TryBeginCloseNotify(thenClose: true))
             base.Close();
     }
 
@@ -61,7 +61,7 @@ internal sealed class TlsTransport(Socket socket, SslStream stream) : SocketTran
     /// earlier one; <see cref="NotifyAsync"/> then shuts down or closes the socket. On false, the caller must do so
     /// itself.
     /// </summary>
-    private bool TryNotify(bool thenClose)
+    private bool TryBeginCloseNotify(bool thenClose)
     {
         lock (_lock)
         {

@@ -34,7 +34,7 @@ public sealed class DiskBudget
 
     // The required free space minus the log's size, as of the last Measure. Adding the current log size accounts for
     // the growth since then.
-    private long _neededBesideLog;
+    private long _requiredMinusLogSize;
 
     // The log's size at the last Check.
     private long _logSize;
@@ -90,7 +90,7 @@ public sealed class DiskBudget
     /// which may grow by the size of the whole log.
     /// </summary>
     private long RequiredFreeBytes =>
-        Volatile.Read(ref _neededBesideLog) + Log.FileSize - _files!.Snapshots.UnfinishedBytes;
+        Volatile.Read(ref _requiredMinusLogSize) + Log.FileSize - _files!.Snapshots.UnfinishedBytes;
 
     private RaftLog Log => _files!.Log!;
 
@@ -227,7 +227,7 @@ public sealed class DiskBudget
     {
         long log = Log.FileSize;
         long next = Math.Min(_files!.Snapshots.Size + log, _maxSnapshotBytes());
-        Volatile.Write(ref _neededBesideLog, Reserve + (_canSave ? next : 2 * next) - log);
+        Volatile.Write(ref _requiredMinusLogSize, Reserve + (_canSave ? next : 2 * next) - log);
     }
 
     /// <summary>Transfers leadership to a member with disk space, if such members form a majority.</summary>

@@ -267,7 +267,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         Stop();
         Snapshots.JoinInstaller(_stopTimeout);
-        Digests.JoinPreserver(_stopTimeout);
+        Digests.JoinCopyThread(_stopTimeout);
         Loop.Dispose();
         Files?.Close();
     }

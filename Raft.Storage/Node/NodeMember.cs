@@ -12,7 +12,7 @@ internal sealed class NodeMember
 {
     // A forwarded entry starts with a header that holds its proposal id. These 16 bytes, which no program writes by
     // chance, begin that header.
-    private static readonly byte[] ProposalMarker =
+    private static readonly byte[] ProposalHeaderPrefix =
         [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
 
     private readonly RaftNodeOptions _options;
@@ -43,7 +43,7 @@ internal sealed class NodeMember
         _network = connect(this, tracing);
         ReplicaOptions settings = new()
         {
-            ProposalHeader = new ProposalHeader(ProposalMarker),
+            ProposalHeader = new ProposalHeader(ProposalHeaderPrefix),
             ConfigureLog = options.ConfigureLog,
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
@@ -315,7 +315,7 @@ internal sealed class NodeMember
         {
             // The driver strips one proposal id header per entry, so a payload that happens to begin with the header's
             // prefix needs a real header in front of it.
-            byte[] entry = payload.AsSpan().StartsWith(ProposalMarker) ? _driver.WithHeader(payload) : payload;
+            byte[] entry = payload.AsSpan().StartsWith(ProposalHeaderPrefix) ? _driver.WithHeader(payload) : payload;
             ProposeResult result = Append(server, entry, out EntryId id);
             if (result == ProposeResult.Accepted)
             {

@@ -69,7 +69,7 @@ internal sealed class NodeMeter : IDisposable
         "raft.state.differs", () => digests.NeedsAttention ? 1 : 0,
         description: "1 while states differ without a majority, and for an hour after this node's has differed.");
 
-    public void Synced(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds);
+    public void RecordSync(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds);
 
     public void Dispose() => _meter.Dispose();
 

@@ -75,7 +75,7 @@ internal static class NodeSnapshot
         byte[] stored = new byte[ChecksumSize];
         file.Position = file.Length - ChecksumSize;
         file.ReadExactly(stored);
-        byte[] computed = SHA256.HashData(new StreamPart(file, 0, file.Length - ChecksumSize));
+        byte[] computed = SHA256.HashData(new StreamSlice(file, 0, file.Length - ChecksumSize));
         if (!computed.AsSpan(0, ChecksumSize).SequenceEqual(stored))
             throw new SnapshotDamagedException(path, "does not have the content that was written");
 
@@ -91,7 +91,7 @@ internal static class NodeSnapshot
         file.Position = HeaderSize;
         file.ReadExactly(members);
         long start = HeaderSize + members.Length;
-        state = new StreamPart(file, start, file.Length - ChecksumSize - start);
+        state = new StreamSlice(file, start, file.Length - ChecksumSize - start);
         SnapshotId id = new(last, file.Length, BinaryPrimitives.ReadUInt64LittleEndian(stored));
         return new RaftSnapshot(id, time, ClusterConfiguration.Decode(members));
     }

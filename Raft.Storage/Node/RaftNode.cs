@@ -648,7 +648,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private void EnterCluster()
     {
         ReplicaFiles files = _member.Replica.Files!;
-        _member.Replica.OpenLog().Statistics.Measured = _meter.Synced;
+        _member.Replica.OpenLog().Statistics.Measured = _meter.RecordSync;
         _member.IsBootstrapping = files.Identity.IsFounding;
         _member.Start();
         _logger.LogInformation(

@@ -106,7 +106,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         HasLoaded = true;
         Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
-        StreamPart machineState = new(state, state.Position, state.Length - state.Position);
+        StreamSlice machineState = new(state, state.Position, state.Length - state.Position);
         // A database is restored only if it is older than the snapshot, or its state differs from the majority's.
         if (durable is null)
             machine.Restore(machineState);

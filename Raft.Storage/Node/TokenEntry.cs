@@ -10,7 +10,7 @@ namespace Raft.Storage;
 /// </remarks>
 internal static class TokenEntry
 {
-    public const int HeaderSize = 2 * Size;
+    public const int HeaderSize = 2 * FieldSize;
 
     /// <summary>
     /// The reserved token of an escaped entry, which means "no token". Supported since
@@ -18,7 +18,7 @@ internal static class TokenEntry
     /// </summary>
     public static readonly Guid NoToken = new("5d0f3c7a-91be-0e42-36a8-c4d7720be91f");
 
-    private const int Size = 16;
+    private const int FieldSize = 16;
 
     private static ReadOnlySpan<byte> Magic =>
         [0x8E, 0x52, 0x46, 0x54, 0x54, 0x4F, 0x4B, 0x31, 0xD3, 0x1C, 0x9A, 0x77, 0xB0, 0x65, 0xE4, 0x2F];
@@ -49,5 +49,5 @@ internal static class TokenEntry
 
     private static bool HasHeader(ReadOnlySpan<byte> entry) => entry.Length >= HeaderSize && entry.StartsWith(Magic);
 
-    private static Guid TokenOf(ReadOnlySpan<byte> entry) => new(entry[Size..HeaderSize]);
+    private static Guid TokenOf(ReadOnlySpan<byte> entry) => new(entry[FieldSize..HeaderSize]);
 }

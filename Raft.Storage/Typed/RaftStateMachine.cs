@@ -238,7 +238,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
         _timers.Restore(snapshot);
-        State = _serializer.Deserialize<TState>(new StreamPart(
+        State = _serializer.Deserialize<TState>(new StreamSlice(
             snapshot, snapshot.Position, snapshot.Length - snapshot.Position));
         RunTimers();
     }

@@ -10,7 +10,7 @@ namespace Redis.Server;
 internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMembershipHost
 {
     /// <summary>The names of the server's options and commands, which the library quotes in its messages.</summary>
-    private static readonly SettingNames Terms = new(
+    private static readonly SettingNames ServerSettingNames = new(
         "raft.bootstrap", "raft.addr", "raft.cluster-name", "raft.id", "raft.remove-dead-after", "RAFT.NODE REMOVE",
         "RAFT.CLUSTER JOIN");
 
@@ -45,7 +45,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options) : IMe
         RequestTimeout = raft.ProxyResponseTimeout,
         ResponseTimeout = raft.ResponseTimeout,
         JoinTimeout = raft.JoinTimeout,
-        SettingNames = Terms,
+        SettingNames = ServerSettingNames,
     };
 
     public Task<string> BootstrapAsync(string? clusterId) => host.Startup.InitAsync(clusterId);

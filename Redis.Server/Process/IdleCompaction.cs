@@ -36,8 +36,8 @@ internal sealed class IdleCompaction : IDisposable
     private TimeSpan _checkedAt;
     private int _idleCount;
     // The heap's total of allocated bytes at the last compaction, and at the last background collection.
-    private long _compactedAt;
-    private long _collectedAt;
+    private long _allocatedAtCompaction;
+    private long _allocatedAtCollection;
     private double _secondsPerByte = InitialSecondsPerByte;
     private Timer? _timer;
 
@@ -47,7 +47,7 @@ internal sealed class IdleCompaction : IDisposable
     {
         _heap = heap;
         _maxPause = maxPause;
-        (_processorTime, _checkedAt, _compactedAt, _collectedAt) =
+        (_processorTime, _checkedAt, _allocatedAtCompaction, _allocatedAtCollection) =
             (heap.ProcessorTime, heap.Clock, heap.Allocated, heap.Allocated);
     }
 
@@ -64,7 +64,7 @@ internal sealed class IdleCompaction : IDisposable
             && _heap.Clock - _checkedAt < Interval + MaxTimerDelay;
         _processorTime = processorTime;
         _idleCount = isIdle ? _idleCount + 1 : 0;
-        if (_idleCount >= IdleChecks && _heap.Allocated - _compactedAt > MinAllocatedBytes)
+        if (_idleCount >= IdleChecks && _heap.Allocated - _allocatedAtCompaction > MinAllocatedBytes)
             ReleaseMemory();
 
         _checkedAt = _heap.Clock;
@@ -76,10 +76,10 @@ internal sealed class IdleCompaction : IDisposable
     /// </summary>
     private void ReleaseMemory()
     {
-        if (_heap.Allocated - _collectedAt > MinAllocatedBytes)
+        if (_heap.Allocated - _allocatedAtCollection > MinAllocatedBytes)
         {
             _heap.StartBackgroundCollection();
-            _collectedAt = _heap.Allocated;
+            _allocatedAtCollection = _heap.Allocated;
         }
         else if (_heap.ReclaimableBytes > Math.Max(MinAllocatedBytes, _heap.UsedBytes / 4)
             && _heap.UsedBytes * _secondsPerByte < _maxPause().TotalSeconds)
@@ -105,7 +105,7 @@ internal sealed class IdleCompaction : IDisposable
     {
         TimeSpan paused = _heap.Compact();
         _secondsPerByte = paused.TotalSeconds / Math.Max(_heap.UsedBytes, 1);
-        _compactedAt = _heap.Allocated;
+        _allocatedAtCompaction = _heap.Allocated;
         _processorTime = _heap.ProcessorTime;
     }
 }

@@ -12,15 +12,15 @@ internal readonly ref struct CommandArgs
     private readonly ReadOnlySpan<ArgRange> _ranges;
 
     public CommandArgs(ReadOnlySpan<byte> frame, ReadOnlySpan<ArgRange> ranges)
-        : this(frame, ranges, isWhole: true)
+        : this(frame, ranges, coversFrame: true)
     {
     }
 
-    private CommandArgs(ReadOnlySpan<byte> frame, ReadOnlySpan<ArgRange> ranges, bool isWhole)
+    private CommandArgs(ReadOnlySpan<byte> frame, ReadOnlySpan<ArgRange> ranges, bool coversFrame)
     {
         _frame = frame;
         _ranges = ranges;
-        CoversFrame = isWhole;
+        CoversFrame = coversFrame;
     }
 
     /// <summary>The whole request as a RESP array; the arguments are slices of it.</summary>

@@ -216,11 +216,11 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     void IReplicaHost<Proposer>.OnCommitted(in LogEntry entry, ProposalId id, in Proposer waiter) =>
         _applyLoop.Add(Work.Apply(
-            entry, waiter, id, waiter.Done is { } done ? Call(done, ProposalFate.Committed) : null));
+            entry, waiter, id, waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null));
 
     void IReplicaHost<Proposer>.OnReadConfirmed(in Proposer reader) => _applyLoop.Add(
         reader.Stream is { } stream
-            ? Work.ConfirmReads(stream, reader.Number) : Work.Run(Call(reader.Done!, ProposalFate.Committed)));
+            ? Work.ConfirmReads(stream, reader.Number) : Work.Run(BindFate(reader.Done!, ProposalFate.Committed)));
 
     void IReplicaHost<Proposer>.OnRefused(in Proposer waiter, ProposalRefusal reason)
     {
@@ -240,12 +240,12 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         }
         else
         {
-            _applyLoop.Add(Work.Run(Call(waiter.Done!, ProposalFate.Overwritten)));
+            _applyLoop.Add(Work.Run(BindFate(waiter.Done!, ProposalFate.Overwritten)));
         }
     }
 
     void IReplicaHost<Proposer>.OnLost(in Proposer waiter, ProposalFate fate) => _applyLoop.Add(
-        waiter.Stream is not null ? Work.Fail(waiter) : Work.Run(Call(waiter.Done!, fate)));
+        waiter.Stream is not null ? Work.Fail(waiter) : Work.Run(BindFate(waiter.Done!, fate)));
 
     void IReplicaHost<Proposer>.OnProposalRequeued(in Proposer waiter) => waiter.Stream?.ForgetEntry(waiter.Number);
 
@@ -316,7 +316,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     }
 
     // A separate method, because a lambda in OnCommitted would allocate its closure for every entry.
-    private static Action Call(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);
+    private static Action BindFate(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);
 
     private void CancelBlockedCommandsOf(RaftServer server, int node)
     {

@@ -102,7 +102,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
             if (request.Kind is RequestKind.Local or RequestKind.Reply)
                 request.Accept();
             else if (refusal is not null)
-                Refuse(stream, request, redirection.Correct(refusal, request));
+                Refuse(stream, request, redirection.CompleteRedirection(refusal, request));
             else if (request.Kind == RequestKind.Write)
                 Propose(stream, request, server!, plan.Forwards);
             else if (needsReadIndex)

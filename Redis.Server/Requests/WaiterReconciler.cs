@@ -24,9 +24,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
 
     private readonly HashSet<EntryPosition> _beingRemoved = [];
     // Measures how long the leader has been unreachable.
-    private readonly StallTimer _cutOff = new(time);
+    private readonly StallTimer _noLeaderTimer = new(time);
     // Measures how long the first overdue waiter has stayed blocked past its timeout.
-    private readonly StallTimer _overdue = new(time);
+    private readonly StallTimer _overdueTimer = new(time);
     // When each waiter of this node's clients times out, by the monotonic clock.
     private Dictionary<EntryPosition, long> _dueAt = [];
     private bool _isConfirming;
@@ -42,7 +42,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     public void OnTick()
     {
         // The first argument is 1 while there is something to time (no leader is reachable), and otherwise 0.
-        bool isCutOff = _cutOff.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
+        bool isCutOff = _noLeaderTimer.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = time.Milliseconds();
         if ((now < _nextCheck && !isCutOff) || Blocked.Count == 0)
             return;
@@ -145,7 +145,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
 
         _dueAt = dueAt;
         EntryPosition[] overdue = [.. dueAt.Where(wait => wait.Value < now).Select(static wait => wait.Key).Order()];
-        bool hasStalled = _overdue.HasExpired(overdue.FirstOrDefault().Index, options.ProxyResponseTimeout);
+        bool hasStalled = _overdueTimer.HasExpired(overdue.FirstOrDefault().Index, options.ProxyResponseTimeout);
         EntryPosition[] abandoned = isCutOff ? [.. Requests.Clients.Select(static wait => wait.Key)]
             : hasStalled ? overdue : [];
         foreach (EntryPosition id in abandoned)

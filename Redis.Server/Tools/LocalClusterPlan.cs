@@ -25,7 +25,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>
     /// The tls-* options with absolute paths, because each node would resolve a relative one against its own directory.
     /// </summary>
-    private IReadOnlyList<string> FullPaths { get; init; } = [];
+    private IReadOnlyList<string> AbsoluteTlsPathOptions { get; init; } = [];
 
     /// <summary>Metrics port of the first node; the other nodes use the following ports. 0 disables metrics.</summary>
     public int MetricsPort { get; init; }
@@ -111,7 +111,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             {
                 Access = new NodeAccess("", Password, TlsSettings.Load(parsed).ClientTo),
                 ToolOptions = QuoteAll(tool),
-                FullPaths = [.. parsed.Table.All.Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
+                AbsoluteTlsPathOptions = [.. parsed.Table.All.Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
                     .SelectMany(option => (string[])[$"--{option.Name}", parsed.ResolvePath(option.Text)])],
             };
         }
@@ -193,7 +193,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         .. NodeOptions,
         .. MetricsPort > 0 ? (string[])["--metrics-port", MetricsPortOf(node).ToString(CultureInfo.InvariantCulture)]
             : [],
-        .. FullPaths,
+        .. AbsoluteTlsPathOptions,
     ];
 
     /// <summary>The command that starts this program: its executable, or dotnet and its assembly.</summary>

@@ -39,26 +39,26 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     public long? Lag(long lastIndex) =>
         Info is null ? null : Math.Max(0, lastIndex - Info.Number("raft_last_applied_index"));
 
-    public string ToLine(bool leads, long lastIndex)
+    public string ToLine(bool isCurrentLeader, long lastIndex)
     {
         if (Info is null)
             return $"{Id,-5} {Address,-22} {Failure}";
 
-        string role = Info.IsLeader && !leads ? "deposed" // another node leads in a later term
+        string role = Info.IsLeader && !isCurrentLeader ? "deposed" // another node leads in a later term
             : Info.IsLearner ? "learner" : Info.Role;
         return $"{Id,-5} {Address,-22} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "
-            + $"{InfoText.Human(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
+            + $"{InfoText.HumanBytes(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
             + $"{Info.Number("raft_fsync_avg_microseconds") + " µs",10} "
-            + $"{(Info.Number("raft_disk_free_bytes") is >= 0 and long free ? InfoText.Human(free) : "unknown"),10}";
+            + $"{(Info.Number("raft_disk_free_bytes") is >= 0 and long free ? InfoText.HumanBytes(free) : "unknown"),10}";
     }
 
-    public JsonObject ToJson(bool leads, long lastIndex) => new()
+    public JsonObject ToJson(bool isCurrentLeader, long lastIndex) => new()
     {
         ["id"] = Id,
         ["address"] = Address,
         ["voting"] = Info is null ? IsVoting : Info.IsVoting,
-        ["leader"] = leads,
+        ["leader"] = isCurrentLeader,
         ["answers"] = Info is not null,
         ["trouble"] = Failure.Length == 0 ? null : Failure,
         ["behind"] = Lag(lastIndex),

@@ -20,7 +20,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     private TextWriter Output => context.Output;
 
     /// <summary>The file that exists while this node's data is known to differ from the majority's.</summary>
-    private string DivergenceMarker => Path.Combine(options.Directory, StateDigests.MarkerFileName);
+    private string DivergenceFlagFile => Path.Combine(options.Directory, StateDigests.MarkerFileName);
 
     private static void Define(SubcommandSyntax syntax)
     {
@@ -102,7 +102,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         if (Directory.Exists(_scratch))
             Directory.Delete(_scratch, recursive: true); // left by an interrupted recovery
         Directory.CreateDirectory(_scratch);
-        foreach (string file in FilesIn(options.Directory))
+        foreach (string file in NodeFilesIn(options.Directory))
             File.Copy(file, Path.Combine(_scratch, Path.GetFileName(file)));
     }
 
@@ -121,7 +121,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
             whose last entry has the highest term, then the highest index. If the survivors are a majority, start them
             instead. The other nodes must join with empty directories.
             """);
-        if (File.Exists(DivergenceMarker))
+        if (File.Exists(DivergenceFlagFile))
         {
             Output.WriteLine();
             Output.WriteLine("""
@@ -159,7 +159,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     /// <summary>Bootstraps a new cluster from the snapshot alone, as from a Redis's RDB file.</summary>
     private async Task<string> BootstrapAsync(string address)
     {
-        foreach (string file in FilesIn(_scratch))
+        foreach (string file in NodeFilesIn(_scratch))
         {
             if (Path.GetFileName(file) != options.DbFileName)
                 File.Delete(file);
@@ -183,12 +183,12 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
 
         PosixDisk disk = new();
         disk.CreateDirectory(aside);
-        foreach (string file in FilesIn(options.Directory))
+        foreach (string file in NodeFilesIn(options.Directory))
             File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
-        if (File.Exists(DivergenceMarker)) // otherwise the new cluster's only node would wait for a leader's snapshot
-            File.Move(DivergenceMarker, Path.Combine(aside, StateDigests.MarkerFileName));
+        if (File.Exists(DivergenceFlagFile)) // otherwise the new cluster's only node would wait for a leader's snapshot
+            File.Move(DivergenceFlagFile, Path.Combine(aside, StateDigests.MarkerFileName));
         disk.SyncDirectory(aside);
-        foreach (string file in FilesIn(_scratch))
+        foreach (string file in NodeFilesIn(_scratch))
             File.Move(file, Path.Combine(options.Directory, Path.GetFileName(file)));
         disk.SyncDirectory(options.Directory);
         Directory.Delete(_scratch, recursive: true);
@@ -196,7 +196,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     }
 
     /// <summary>The node's snapshot, metadata and log files in a directory.</summary>
-    private string[] FilesIn(string directory) =>
+    private string[] NodeFilesIn(string directory) =>
     [
         .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name
             && (name == options.DbFileName || name == MetadataFile.FileName

@@ -41,12 +41,12 @@ internal sealed class ProposalDeduplicationTests
             Assert.That(named.TryPeek(term: 5, out _) && named.MarkSent(term: 5) == value);
         }
 
-        named.TryResolve(new EntryId(6, 10), number: 0, out _);
+        named.TryResolve(new EntryId(6, 10), sequence: 0, out _);
         Assert.That(named.TryPeek(term: 6, out OutstandingProposal<int> appended));
         named.Drop();
         named.AddAppended(new EntryId(6, 11), appended.Payload, appended.Waiter);
 
-        named.TryResolve(new EntryId(7, 11), number: 0, out _);
+        named.TryResolve(new EntryId(7, 11), sequence: 0, out _);
         List<(int Value, long Number)> sent = [];
         while (named.TryPeek(term: 7, out OutstandingProposal<int> next))
             sent.Add((next.Waiter, named.MarkSent(term: 7)));

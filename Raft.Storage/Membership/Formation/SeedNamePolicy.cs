@@ -15,8 +15,8 @@ namespace Raft.Storage.LowLevel;
 /// <param name="address">The name, with its port.</param>
 /// <param name="expectedNodes">The least number of nodes.</param>
 /// <param name="instance">This node's <see cref="ClusterMembership.Instance"/>, a random id of this process.</param>
-/// <param name="terms">The names of settings, for use in messages.</param>
-internal sealed class SeedNamePolicy(string address, int expectedNodes, string instance, SettingNames terms)
+/// <param name="settingNames">The names of settings, for use in messages.</param>
+internal sealed class SeedNamePolicy(string address, int expectedNodes, string instance, SettingNames settingNames)
     : IBootstrapPolicy
 {
     private readonly string _setting = string.Create(CultureInfo.InvariantCulture, $"{address}/{expectedNodes}");
@@ -65,6 +65,6 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
     private string? GetWaitReason(SeedReply reply) =>
         reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
             && !seeds.StartsWith($"{_setting} ", StringComparison.OrdinalIgnoreCase)
-            ? $"{reply.Address} has another {terms.Seeds}, {seeds}"
-            : reply.GetWaitReason(terms);
+            ? $"{reply.Address} has another {settingNames.Seeds}, {seeds}"
+            : reply.GetWaitReason(settingNames);
 }

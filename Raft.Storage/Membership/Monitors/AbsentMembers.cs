@@ -33,7 +33,7 @@ internal sealed class AbsentMembers
     /// </summary>
     public int FindReplaced(long absentSince) => _absences.FirstOrDefault(absence =>
         absence.Value.Since <= absentSince
-        && SameKindAs(_members.Find(absence.Key)!) is var kind
+        && MembersWithRoleOf(_members.Find(absence.Key)!) is var kind
         && kind.Length > absence.Value.Size
         && kind.Any(other => other.Id > absence.Value.NewestId && !_absences.ContainsKey(other.Id))).Key;
 
@@ -44,7 +44,7 @@ internal sealed class AbsentMembers
     /// </summary>
     private int IntendedSize(Member member)
     {
-        Member[] kind = SameKindAs(member);
+        Member[] kind = MembersWithRoleOf(member);
         int[] sizes =
             [.. kind.Where(other => _absences.ContainsKey(other.Id)).Select(other => _absences[other.Id].Size)];
         // The result lies between the number of members without a recorded absence and the number of all members.
@@ -52,7 +52,7 @@ internal sealed class AbsentMembers
     }
 
     /// <summary>The members with the same role, except new members that have yet to be promoted to voters.</summary>
-    private Member[] SameKindAs(Member member) =>
+    private Member[] MembersWithRoleOf(Member member) =>
         [.. _members.Members.Where(other => other.Role == member.Role && other.HasIntendedRole())];
 
     /// <param name="Since">When the member became unreachable.</param>

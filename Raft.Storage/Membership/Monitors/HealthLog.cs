@@ -20,7 +20,7 @@ internal sealed class HealthLog(MembershipContext context)
     private long _syncCount;
 
     // The acknowledged entry that was last reported as missing from this node's disk.
-    private EntryId _forgotten;
+    private EntryId _reportedLostEntry;
 
     private bool _isDiskLow;
 
@@ -75,7 +75,7 @@ internal sealed class HealthLog(MembershipContext context)
     /// </summary>
     private void CheckLostEntries(EntryId forgotten)
     {
-        if (forgotten != _forgotten)
+        if (forgotten != _reportedLostEntry)
         {
             context.Logger.LogWarning(
                 "This node stored entry {Entry} before, but its data directory does not have it: an older copy was "
@@ -83,7 +83,7 @@ internal sealed class HealthLog(MembershipContext context)
                 + "entry", forgotten);
         }
 
-        _forgotten = forgotten;
+        _reportedLostEntry = forgotten;
     }
 
     /// <summary>Logs a member's problem when it begins, changes or ends.</summary>

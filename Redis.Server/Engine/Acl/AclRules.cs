@@ -35,7 +35,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
     public string? Apply(AclRights before, IReadOnlyList<string> rules, out AclRights after)
     {
         after = before.Copy();
-        if (!TryMerge(rules, out List<string> merged, out string unmatched))
+        if (!TryJoinSelectors(rules, out List<string> merged, out string unmatched))
             return $"Unmatched parenthesis in acl selector starting at '{unmatched}'.";
 
         foreach (string rule in merged)
@@ -51,7 +51,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
 
     /// <summary>Whether any rule is invalid regardless of the user it is applied to.</summary>
     public bool HasInvalidRule(IReadOnlyList<string> rules) =>
-        !TryMerge(rules, out List<string> merged, out _) || merged.Exists(rule => Apply(NewUser(), rule)
+        !TryJoinSelectors(rules, out List<string> merged, out _) || merged.Exists(rule => Apply(NewUser(), rule)
             is AclRuleError.Syntax or AclRuleError.UnknownCommand or AclRuleError.BadHash
             or AclRuleError.FirstArgumentOfSubcommand or AclRuleError.Databases);
 
@@ -74,7 +74,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
                 words.Add(word);
         }
 
-        List<string> rules = TryMerge(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
+        List<string> rules = TryJoinSelectors(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
         return Apply(NewUser(), rules, out AclRights rights) is { } error
             ? throw new FormatException($"A user's rules cannot be read: {error}")
             : rights;
@@ -84,7 +84,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
     /// Joins the words of each parenthesized selector into one rule. If a selector is not closed, returns false and its
     /// first word in <paramref name="unmatched"/>.
     /// </summary>
-    public static bool TryMerge(IReadOnlyList<string> rules, out List<string> merged, out string unmatched)
+    public static bool TryJoinSelectors(IReadOnlyList<string> rules, out List<string> merged, out string unmatched)
     {
         merged = [];
         unmatched = "";

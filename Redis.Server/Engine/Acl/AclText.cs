@@ -45,11 +45,11 @@ internal static class AclText
     /// text.
     /// </summary>
     public static string Permissions(AclRights rights, CommandTable table) =>
-        Joined(Permitted(rights, commands => CommandRules.Canonicalize(commands, table), isStored: false));
+        Joined(PermissionRules(rights, commands => CommandRules.Canonicalize(commands, table), isStored: false));
 
     /// <summary>Formats a user as a line of an aclfile or configuration file.</summary>
     public static string Line(string name, AclRights rights) =>
-        $"user {string.Join(' ', List(rights, isStored: true).SelectMany(WordsOf).Prepend(name).Select(word => IsPlain(word) ? word : Quoted(word)))}";
+        $"user {string.Join(' ', List(rights, isStored: true).SelectMany(WordsOf).Prepend(name).Select(word => NeedsNoQuotes(word) ? word : Quoted(word)))}";
 
     /// <summary>A user's rules as ACL LIST shows them. Each parenthesized selector is one item.</summary>
     public static IEnumerable<string> List(AclRights rights, bool isStored = false) =>
@@ -72,18 +72,18 @@ internal static class AclText
 
     private static IEnumerable<string> List(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
         bool isStored) =>
-        [.. Flags(rights), .. rights.Passwords.Select(hash => '#' + hash), .. Permitted(rights, describe, isStored)];
+        [.. Flags(rights), .. rights.Passwords.Select(hash => '#' + hash), .. PermissionRules(rights, describe, isStored)];
 
     private static string Joined(IEnumerable<string> rules) =>
         string.Join(' ', rules.Select(rule => HasSpace(rule) && !IsSelector(rule) ? Quoted(rule) : rule));
 
     /// <summary>The rules of the root selector, followed by each further selector in parentheses.</summary>
-    private static IEnumerable<string> Permitted(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
+    private static IEnumerable<string> PermissionRules(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
         bool isStored) =>
     [
         .. Rules(rights.Selectors[0], describe, isStored),
         .. rights.Selectors.Skip(1)
-            .Select(selector => $"({string.Join(' ', Rules(selector, describe, isStored).Select(InSelector))})"),
+            .Select(selector => $"({string.Join(' ', Rules(selector, describe, isStored).Select(QuoteInSelector))})"),
     ];
 
     private static IEnumerable<string> Rules(AclSelector selector, Func<CommandSet, IEnumerable<string>> describe,
@@ -99,7 +99,7 @@ internal static class AclText
     /// Quotes a rule inside a selector if it contains quotes or spaces, or ends with a parenthesis that would close the
     /// selector.
     /// </summary>
-    private static string InSelector(string rule) => IsPlain(rule) && !rule.EndsWith(')') ? rule : Quoted(rule);
+    private static string QuoteInSelector(string rule) => NeedsNoQuotes(rule) && !rule.EndsWith(')') ? rule : Quoted(rule);
 
     private static bool IsSelector(string rule) => rule.StartsWith('(');
 
@@ -109,7 +109,7 @@ internal static class AclText
     private static string[] WordsOf(string rule) => IsSelector(rule) ? rule.Split(' ') : [rule];
 
     /// <summary>Whether a word needs no quoting.</summary>
-    private static bool IsPlain(string word) =>
+    private static bool NeedsNoQuotes(string word) =>
         word.Length > 0 && !HasSpace(word) && !word.AsSpan().ContainsAny('"', '\'');
 
     private static bool HasSpace(string word) => word.AsSpan().ContainsAny(SelectorRules.Spaces);

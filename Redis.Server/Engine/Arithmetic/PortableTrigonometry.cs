@@ -30,7 +30,7 @@ internal static class PortableTrigonometry
     private static readonly DoubleDouble Pi = HalfPi * 2;
 
     // pi/2 * 2^PiBits, by Machin's formula: pi/4 = 4 atan(1/5) - atan(1/239).
-    private static readonly Lazy<BigInteger> LongHalfPi = new(() => (8 * LongArcCot(5)) - (2 * LongArcCot(239)));
+    private static readonly Lazy<BigInteger> ScaledHalfPi = new(() => (8 * ScaledArcCot(5)) - (2 * ScaledArcCot(239)));
 
     private static readonly DoubleDouble[] Sines = Table(x => SineSeries(x, firstPower: 1) * x);
     private static readonly DoubleDouble[] Cosines = Table(x => SineSeries(x, firstPower: 0));
@@ -102,7 +102,7 @@ internal static class PortableTrigonometry
     private static DoubleDouble ReduceLarge(double x, out int quadrant)
     {
         const int Bits = 52;
-        BigInteger halfPi = LongHalfPi.Value;
+        BigInteger halfPi = ScaledHalfPi.Value;
         int exponent = Math.ILogB(x) - Bits;
         BigInteger scaled = (BigInteger)(long)Math.ScaleB(Math.Abs(x), -exponent) << (PiBits + exponent);
         BigInteger quarterTurns = (scaled + (halfPi / 2)) / halfPi;
@@ -181,7 +181,7 @@ internal static class PortableTrigonometry
     }
 
     /// <summary>atan(1 / n) * 2^PiBits.</summary>
-    private static BigInteger LongArcCot(int n)
+    private static BigInteger ScaledArcCot(int n)
     {
         BigInteger sum = 0;
         BigInteger power = (BigInteger.One << PiBits) / n;

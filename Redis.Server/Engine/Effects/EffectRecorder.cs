@@ -19,15 +19,15 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private int _count;
     private int _poppedCount;
     private int _removedCount;
-    private byte[] _key = new byte[64];
-    private int _keyLength;
+    private byte[] _changedKey = new byte[64];
+    private int _changedKeyLength;
 
     // The number of changes that the current command has made.
     private int _changes;
 
     // The database that the recorded commands have selected.
     private int _database;
-    private bool _isRunning;
+    private bool _isCommandRunning;
 
     public EffectRecorder(CommandContext context, EffectStream stream) => (_context, _stream) = (context, stream);
 
@@ -44,7 +44,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private RespWriter RemovedIds { get; } = new();
 
     /// <summary>The first key that the current command changed.</summary>
-    private ReadOnlySpan<byte> ChangedKey => _key.AsSpan(0, _keyLength);
+    private ReadOnlySpan<byte> ChangedKey => _changedKey.AsSpan(0, _changedKeyLength);
 
     public void BeginEntry() => _stream.BeginEntry();
 
@@ -68,9 +68,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         int errors = _context.Reply.ErrorCount;
         _changes = 0;
-        _isRunning = true;
+        _isCommandRunning = true;
         command.Handler!(_context, args);
-        _isRunning = false;
+        _isCommandRunning = false;
 
         // There is nothing to record for a failed command, because it has changed nothing. A script works through
         // nested calls, which have been recorded already. The same is true of an internal command that stands for a
@@ -147,11 +147,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         if (_changes++ == 0)
         {
-            if (key.Length > _key.Length)
-                _key = new byte[key.Length * 2];
+            if (key.Length > _changedKey.Length)
+                _changedKey = new byte[key.Length * 2];
 
-            key.CopyTo(_key);
-            _keyLength = key.Length;
+            key.CopyTo(_changedKey);
+            _changedKeyLength = key.Length;
         }
     }
 
@@ -164,7 +164,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             _changes--; // expiry is not an effect of the current command
 
         // Record changes that no running command accounts for: expiry, and keys that migrate between shard groups.
-        if (_context.IsApplying && (isExpired || (!_isRunning && kind == EventClass.Generic)))
+        if (_context.IsApplying && (isExpired || (!_isCommandRunning && kind == EventClass.Generic)))
             RecordValue(database, key);
     }
 

@@ -15,15 +15,15 @@ namespace Redis.Server.Engine;
 /// </remarks>
 internal static class OncePayload
 {
-    private static ReadOnlySpan<byte> Begin => "*4\r\n$11\r\nRAFT.ANSWER\r\n$1\r\n"u8;
+    private static ReadOnlySpan<byte> Prefix => "*4\r\n$11\r\nRAFT.ANSWER\r\n$1\r\n"u8;
 
     // The token follows the one-digit version.
-    private static int TokenAt => Begin.Length + "2\r\n".Length;
+    private static int TokenOffset => Prefix.Length + "2\r\n".Length;
 
     public static byte[] Wrap(int version, byte[] token, ReadOnlySpan<byte> payload)
     {
         using RespWriter head = new();
-        head.Raw(Begin);
+        head.Raw(Prefix);
         head.Raw([(byte)('0' + version), (byte)'\r', (byte)'\n']);
         head.BulkString(token);
         Span<byte> length = stackalloc byte[Numbers.MaxIntegerLength];
@@ -31,7 +31,7 @@ internal static class OncePayload
         return [.. head.Written, (byte)'$', .. length, .. "\r\n"u8, .. payload, .. "\r\n"u8];
     }
 
-    public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
+    public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Prefix);
 
     /// <summary>Strips the wrapper and returns the RESP version; 0 if there is no wrapper.</summary>
     public static int Take(scoped ref ReadOnlySpan<byte> payload, out ReadOnlySpan<byte> token)
@@ -40,8 +40,8 @@ internal static class OncePayload
         if (!Is(payload))
             return 0;
 
-        int version = payload[Begin.Length] - '0';
-        Range tokenRange = BulkAt(payload, TokenAt);
+        int version = payload[Prefix.Length] - '0';
+        Range tokenRange = BulkAt(payload, TokenOffset);
         token = payload[tokenRange];
         payload = payload[BulkAt(payload, tokenRange.End.Value + "\r\n".Length)];
         return version;

@@ -37,7 +37,7 @@ internal sealed class CommandRunner(
     private ulong? _resumedFingerprint; // for a blocking command that is proposed again: the original request's hash
     private ReadOnlyMemory<byte> _token; // a transaction's idempotency token
     private ReadOnlyMemory<byte> _watched; // a transaction's WATCHed keys, encoded
-    private readonly OrderedRights _rights = new(context); // checks ACL permissions again if the users have changed
+    private readonly ApplyTimeAclCheck _rights = new(context); // checks ACL permissions again if the users have changed
 
     /// <summary>The replicated state.</summary>
     public CommandContext Context => context;

@@ -74,7 +74,7 @@ internal static class OnceCommand
         }
 
         ReadOnlySpan<byte> tail = rest < innerArgs.Count ? innerArgs.Tail(rest) : default;
-        return Complete(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.NeedsCallerRights);
+        return ExtendLegacyFingerprint(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.NeedsCallerRights);
     }
 
     /// <summary>Computes a transaction's fingerprint.</summary>
@@ -83,7 +83,7 @@ internal static class OnceCommand
     /// <param name="needsCallerRights">Whether any of them has <see cref="Command.NeedsCallerRights"/>.</param>
     public static RequestFingerprint FingerprintOf(CommandContext context, ReadOnlySpan<byte> frames,
         bool needsCallerRights) =>
-        Complete(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, needsCallerRights);
+        ExtendLegacyFingerprint(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, needsCallerRights);
 
     /// <summary>
     /// Derives the current fingerprint from the legacy one. Once all members support the current fingerprint, it also
@@ -92,7 +92,7 @@ internal static class OnceCommand
     /// the stored reply and see those keys. All unrestricted users count as one user.
     /// </summary>
     /// <remarks>Other requests need no user, because whoever may send them may also read their reply.</remarks>
-    private static RequestFingerprint Complete(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,
+    private static RequestFingerprint ExtendLegacyFingerprint(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,
         bool needsCallerRights)
     {
         ulong sum = legacy;

@@ -153,12 +153,12 @@ internal sealed class OnceExecutor(CommandContext context)
     {
         if (client.Once is not { } once)
         {
-            RunWaiter(command, args);
+            RunBlockedCommand(command, args);
             return;
         }
 
         Begin(once.Version);
-        RunWaiter(command, args);
+        RunBlockedCommand(command, args);
         End(once.Request);
     }
 
@@ -175,7 +175,7 @@ internal sealed class OnceExecutor(CommandContext context)
     /// Runs a blocked command. As for any command, a deterministic bug becomes an error reply instead of stopping every
     /// node.
     /// </summary>
-    private void RunWaiter(Command command, CommandArgs args)
+    private void RunBlockedCommand(Command command, CommandArgs args)
     {
         int replyAt = context.Reply.Length;
         try

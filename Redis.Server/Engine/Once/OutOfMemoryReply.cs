@@ -12,14 +12,14 @@ internal static class OutOfMemoryReply
 {
     private const int NegligibleBytes = 64 * 1024;
 
-    private static readonly byte[] Plain = [(byte)'-', .. Errors.OutOfMemory, .. "\r\n"u8];
+    private static readonly byte[] StandardError = [(byte)'-', .. Errors.OutOfMemory, .. "\r\n"u8];
 
     /// <summary>Returns the complete RESP error. Thread-safe.</summary>
     public static byte[] Build(Databases databases)
     {
         long replyBytes = databases.StoredReplies.MemoryBytes;
         if (replyBytes <= Math.Max(NegligibleBytes, databases.UsedMemory / 10))
-            return Plain;
+            return StandardError;
 
         string advice = string.Create(CultureInfo.InvariantCulture,
             $" Stored answers of RAFT.ONCE take {replyBytes} bytes: a shorter once-retention frees them.\r\n");

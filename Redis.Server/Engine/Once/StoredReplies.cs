@@ -41,7 +41,7 @@ internal sealed class StoredReplies
 
     // The filter being rebuilt. It contains all tokens added since the rebuild began, the first _nextBlocks blocks, and
     // the following block up to _nextSlot.
-    private TokenFilter? _next;
+    private TokenFilter? _nextFilter;
     private int _nextBlocks;
     private int _nextSlot;
     private long _memoryBytes;
@@ -59,7 +59,7 @@ internal sealed class StoredReplies
     public void Prefetch(ulong hash)
     {
         _filter?.Prefetch(hash);
-        _next?.Prefetch(hash);
+        _nextFilter?.Prefetch(hash);
         _latest?.Prefetch(hash);
     }
 
@@ -103,7 +103,7 @@ internal sealed class StoredReplies
         _latest!.Add(length, request.Hash, expiresAt);
         Count++;
         _filter!.Add(request.Hash);
-        _next?.Add(request.Hash);
+        _nextFilter?.Add(request.Hash);
         if (_filter.IsFull && Count % TokensPerStep == 0)
             RebuildFilterStep();
     }
@@ -127,8 +127,8 @@ internal sealed class StoredReplies
 
         if (_first is null)
         {
-            AddMemoryBytes(-(_filter?.MemoryBytes ?? 0) - (_next?.MemoryBytes ?? 0));
-            (_filter, _next) = (null, null);
+            AddMemoryBytes(-(_filter?.MemoryBytes ?? 0) - (_nextFilter?.MemoryBytes ?? 0));
+            (_filter, _nextFilter) = (null, null);
         }
     }
 
@@ -246,20 +246,20 @@ internal sealed class StoredReplies
     /// </summary>
     private void RebuildFilterStep()
     {
-        if (_next is null)
+        if (_nextFilter is null)
         {
-            _next = new TokenFilter((int)Math.Clamp(3L * Count, MinFilterTokens, MaxFilterTokens));
+            _nextFilter = new TokenFilter((int)Math.Clamp(3L * Count, MinFilterTokens, MaxFilterTokens));
             (_nextBlocks, _nextSlot) = (0, 0);
-            AddMemoryBytes(_next.MemoryBytes);
+            AddMemoryBytes(_nextFilter.MemoryBytes);
         }
 
-        if (!_blocks[_nextBlocks].AddToFilter(ref _nextSlot, SlotsPerStep, _next))
+        if (!_blocks[_nextBlocks].AddToFilter(ref _nextSlot, SlotsPerStep, _nextFilter))
             (_nextBlocks, _nextSlot) = (_nextBlocks + 1, 0);
 
         if (_nextBlocks == _blocks.Count)
         {
             AddMemoryBytes(-_filter!.MemoryBytes);
-            (_filter, _next) = (_next, null);
+            (_filter, _nextFilter) = (_nextFilter, null);
         }
     }
 

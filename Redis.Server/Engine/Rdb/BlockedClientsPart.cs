@@ -9,7 +9,7 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
 {
-    private const string Field = "raft-blocked";
+    private const string MainField = "raft-blocked";
 
     // Each waiter's database number. Omitted if all are 0.
     private const string DatabasesField = "raft-blocked-databases";
@@ -53,7 +53,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         }
 
         writer.Flush();
-        extras.Add(Field, bytes.ToArray());
+        extras.Add(MainField, bytes.ToArray());
         SaveErrors(extras);
         SaveTokens(extras);
         SaveIncarnations(extras);
@@ -71,7 +71,7 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     public void Restore(RdbExtras extras)
     {
         clients.Clear();
-        if (extras.Find(Field) is not { } bytes)
+        if (extras.Find(MainField) is not { } bytes)
             return;
         using BinaryReader reader = new(new MemoryStream(bytes));
         byte[]? databases = extras.Find(DatabasesField);

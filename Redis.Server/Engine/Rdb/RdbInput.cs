@@ -47,7 +47,7 @@ internal sealed class RdbInput
     public bool IsAtEnd => _position == _end && _source is null;
 
     /// <summary>CRC-64 of the bytes consumed so far.</summary>
-    public ulong TakeChecksum()
+    public ulong UpdateChecksum()
     {
         _checksum = Crc64.Update(_checksum, _buffer.AsSpan(_checksummed, _position - _checksummed));
         _checksummed = _position;
@@ -279,7 +279,7 @@ internal sealed class RdbInput
 
     private void Refill()
     {
-        _ = TakeChecksum();
+        _ = UpdateChecksum();
         int count = _source?.Read(_buffer, 0, _buffer.Length) ?? 0;
         if (count <= 0)
             throw CorruptionError("Unexpected end");

@@ -23,7 +23,7 @@ internal sealed class RdbOutput : IDisposable
     // Longer strings are not compressed, because the result must be buffered whole before its length can be written.
     private const int MaxCompressedLength = 16 << 20;
 
-    private readonly IRdbChunkSink? _receiver;
+    private readonly IRdbChunkSink? _sink;
     private readonly int _chunkSize;
     private readonly Lzf? _compressor;
     private byte[] _buffer;
@@ -37,11 +37,11 @@ internal sealed class RdbOutput : IDisposable
         _buffer = BufferPool.Rent(InitialCapacity);
     }
 
-    /// <summary>Hands every <paramref name="chunkSize"/> bytes to <paramref name="receiver"/>.</summary>
-    public RdbOutput(bool compress, IRdbChunkSink receiver, int chunkSize)
+    /// <summary>Hands every <paramref name="chunkSize"/> bytes to <paramref name="sink"/>.</summary>
+    public RdbOutput(bool compress, IRdbChunkSink sink, int chunkSize)
     {
         _compressor = compress ? new Lzf() : null;
-        _receiver = receiver;
+        _sink = sink;
         _chunkSize = chunkSize;
         _buffer = BufferPool.Rent(chunkSize);
     }
@@ -74,7 +74,7 @@ internal sealed class RdbOutput : IDisposable
     /// <summary>Passes a partly filled chunk to the receiver.</summary>
     public void Flush()
     {
-        if (_receiver is not null && _length > 0)
+        if (_sink is not null && _length > 0)
             EmitChunk();
     }
 
@@ -89,22 +89,22 @@ internal sealed class RdbOutput : IDisposable
 
     public void Byte(byte value)
     {
-        Ensure(1)[0] = value;
+        EnsureFreeSpace(1)[0] = value;
         _length++;
     }
 
     public void Raw(ReadOnlySpan<byte> bytes)
     {
-        if (_receiver is null)
+        if (_sink is null)
         {
-            bytes.CopyTo(Ensure(bytes.Length));
+            bytes.CopyTo(EnsureFreeSpace(bytes.Length));
             _length += bytes.Length;
             return;
         }
 
         while (!bytes.IsEmpty)
         {
-            Span<byte> free = Ensure(1);
+            Span<byte> free = EnsureFreeSpace(1);
             int count = Math.Min(free.Length, bytes.Length);
             bytes[..count].CopyTo(free);
             _length += count;
@@ -114,7 +114,7 @@ internal sealed class RdbOutput : IDisposable
 
     public void Int64LittleEndian(long value)
     {
-        BinaryPrimitives.WriteInt64LittleEndian(Ensure(8), value);
+        BinaryPrimitives.WriteInt64LittleEndian(EnsureFreeSpace(8), value);
         _length += 8;
     }
 
@@ -125,7 +125,7 @@ internal sealed class RdbOutput : IDisposable
     /// </summary>
     public void Length(ulong value)
     {
-        Span<byte> free = Ensure(9);
+        Span<byte> free = EnsureFreeSpace(9);
         if (value < 1 << 6)
         {
             free[0] = (byte)value;
@@ -202,7 +202,7 @@ internal sealed class RdbOutput : IDisposable
 
     private void Integer(int value)
     {
-        Span<byte> free = Ensure(5);
+        Span<byte> free = EnsureFreeSpace(5);
         if (value is >= sbyte.MinValue and <= sbyte.MaxValue)
         {
             free[0] = RdbFormat.EncodedInt8;
@@ -254,11 +254,11 @@ internal sealed class RdbOutput : IDisposable
     /// <summary>
     /// Returns the free end of the buffer, after making it at least <paramref name="count"/> bytes long.
     /// </summary>
-    private Span<byte> Ensure(int count)
+    private Span<byte> EnsureFreeSpace(int count)
     {
         if (_buffer.Length - _length < count)
         {
-            if (_receiver is not null)
+            if (_sink is not null)
                 EmitChunk();
             else
                 Grow(count);
@@ -274,7 +274,7 @@ internal sealed class RdbOutput : IDisposable
         _emittedBytes += length;
         _length = 0;
         _buffer = BufferPool.Rent(_chunkSize);
-        _receiver!.Add(full, length);
+        _sink!.Add(full, length);
     }
 
     private void Grow(int count)

@@ -239,7 +239,7 @@ internal sealed class RdbReader
 
         if (name.AsSpan().SequenceEqual(RdbFile.SetEncodingFieldName))
         {
-            _setEncoding.Read();
+            _setEncoding.MarkNextSet();
             return;
         }
 
@@ -251,7 +251,7 @@ internal sealed class RdbReader
                 return;
             for (ReadOnlySpan<byte> pairs = _target is null ? default : value; pairs.Length >= 8; pairs = pairs[8..])
             {
-                Current().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
+                SelectedDatabase().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
                     BinaryPrimitives.ReadInt32LittleEndian(pairs[4..]));
             }
 
@@ -301,7 +301,7 @@ internal sealed class RdbReader
         // Skip empty collections, which old versions of Redis could save.
         if (value.IsNone)
             return;
-        keys.Add(Current().Add(), key, value, expiry);
+        keys.Add(SelectedDatabase().Add(), key, value, expiry);
         Volatile.Write(ref _keysRead, _keysRead + 1);
         KeyRead?.Invoke();
     }
@@ -311,7 +311,7 @@ internal sealed class RdbReader
         // Checksums were introduced in RDB version 5.
         if (_version < 5)
             return;
-        ulong computed = _input.TakeChecksum();
+        ulong computed = _input.UpdateChecksum();
         ulong stored = (ulong)_input.ReadInt64LittleEndian();
         // A checksum of 0 means that the file was written with rdbchecksum no.
         if (stored != 0 && stored != computed)
@@ -325,11 +325,11 @@ internal sealed class RdbReader
             return;
         int keys = (int)Math.Min(claimed, (ulong)Math.Min(_maxKeys, int.MaxValue));
         _maxKeys -= keys;
-        Current().Reserve(keys);
+        SelectedDatabase().Reserve(keys);
     }
 
     /// <summary>The database that the file has selected.</summary>
-    private LoadedDatabase Current()
+    private LoadedDatabase SelectedDatabase()
     {
         if (_database >= (ulong)DatabaseLimit)
             throw new RdbUnsupportedException($"It has keys in database {_database}, and this server has {DatabaseLimit} databases: see the option databases");

@@ -20,7 +20,7 @@ internal sealed class SetEncodingField
     }
 
     /// <summary>Records that the next set has the non-default encoding.</summary>
-    public void Read() => _isNonDefault = true;
+    public void MarkNextSet() => _isNonDefault = true;
 
     /// <summary>Converts the set that was just read, if it was marked.</summary>
     public void ApplyTo(in RedisValue value)

@@ -11,7 +11,7 @@ namespace Redis.Server.Engine;
 /// </remarks>
 internal sealed class StreamSupplement
 {
-    private byte[]? _pending;
+    private byte[]? _unappliedField;
 
     /// <summary>
     /// Whether a placeholder consumer must be written. Redis 7.0's format requires an owner for every pending entry, so
@@ -44,19 +44,19 @@ internal sealed class StreamSupplement
     }
 
     /// <summary>Holds the field's content until the next value has been read.</summary>
-    public void Read(byte[] field) => _pending = field;
+    public void Read(byte[] field) => _unappliedField = field;
 
     /// <summary>
     /// Applies the field from <see cref="Read"/>, if there was one, to the stream that was just loaded.
     /// </summary>
     public void ApplyTo(in RedisValue value)
     {
-        if (_pending is null)
+        if (_unappliedField is null)
             return;
         StreamValue stream = value.Object as StreamValue
             ?? throw new RdbFormatException("What belongs to a stream stands before another value");
-        RdbInput input = new(_pending, _pending.Length);
-        _pending = null;
+        RdbInput input = new(_unappliedField, _unappliedField.Length);
+        _unappliedField = null;
         for (ulong groups = input.ReadLength(); groups > 0; groups--)
         {
             StreamGroup group = stream.FindGroup(input.ReadString())

@@ -11,7 +11,7 @@ internal sealed class ZipListReader : PackedReader
 {
     private const int HeaderLength = 10;
     private const byte End = 0xFF;
-    private const byte LongPrevious = 0xFE;
+    private const byte LongPreviousLength = 0xFE;
 
     protected override string Name => "ziplist";
 
@@ -27,7 +27,7 @@ internal sealed class ZipListReader : PackedReader
             return false;
         }
 
-        if (previous == LongPrevious)
+        if (previous == LongPreviousLength)
             Take(4);
 
         element = ReadElement(Take(1)[0]);

@@ -18,7 +18,7 @@ internal static class ScriptCommands
     [
         new ScriptCommand("eval", CommandFlags.Logged | CommandFlags.MayReplicate, Eval,
             static (scripts, args) =>
-                ScriptHeader.HasShebang(args[1]) && IsKnownRead(scripts.Cache.FindBySource(args[1])),
+                ScriptHeader.HasShebang(args[1]) && HasNoWritesFlag(scripts.Cache.FindBySource(args[1])),
             ReadWrite)
         {
             Traits = CommandTraits.TakesScriptSource,
@@ -29,7 +29,7 @@ internal static class ScriptCommands
         new ScriptCommand("eval_ro", CommandFlags.ReadOnly, EvalReadOnly,
             static (scripts, args) => scripts.Cache.FindBySource(args[1]) is not null, ReadOnly),
         new ScriptCommand("evalsha", CommandFlags.Logged | CommandFlags.MayReplicate, EvalSha,
-            static (scripts, args) => IsKnownRead(scripts.Cache.Find(args[1])), ReadWrite)
+            static (scripts, args) => HasNoWritesFlag(scripts.Cache.Find(args[1])), ReadWrite)
         {
             Traits = CommandTraits.TakesScriptDigest,
             IsInferredRead = static (scripts, args) => scripts.Cache.Find(args[1]) is { IsInferredReadOnly: true },
@@ -74,7 +74,7 @@ internal static class ScriptCommands
         return false;
     }
 
-    private static bool IsKnownRead(CachedScript? script) =>
+    private static bool HasNoWritesFlag(CachedScript? script) =>
         script is not null && (script.Header.Flags & ScriptFlags.NoWrites) != 0;
 
     /// <summary>

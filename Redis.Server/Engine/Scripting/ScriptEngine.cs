@@ -55,7 +55,7 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int[] _globals;
     private readonly int[] _serverAliases;
     private readonly int _os;
-    private string _version = "";
+    private string _redisVersion = "";
     private readonly List<RegisteredFunction> _registered = [];
 
     // Maps compiled code to its variant with the portable '^' operator. Code that uses '^' is compiled both ways,
@@ -76,7 +76,7 @@ internal sealed class ScriptEngine : IDisposable
         LuaThread lua = _machine.Script;
         if (!LuaMachine.Load(lua, Prelude.Text, LuaMachine.PreludeChunk))
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
-        PushRaw(lua);
+        PushHostFunctions(lua);
         lua.PushPointer(_machine.ErrorSentinel);
         if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
@@ -262,7 +262,7 @@ internal sealed class ScriptEngine : IDisposable
     /// </summary>
     private void SetRedisVersion(string version)
     {
-        if (_version == version)
+        if (_redisVersion == version)
             return;
         LuaThread lua = _machine.Main;
         foreach (int table in _versionTables)
@@ -283,7 +283,7 @@ internal sealed class ScriptEngine : IDisposable
             SetGlobal(lua, _globals[i], "server"u8, RedisVersion.IsPast70(version) ? _serverAliases[i] : null);
         }
 
-        _version = version;
+        _redisVersion = version;
     }
 
     private static void SetGlobal(LuaThread lua, int globals, ReadOnlySpan<byte> name, int? value)
@@ -534,7 +534,7 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>Pushes the table of C# functions that the prelude receives as its argument "raw".</summary>
-    private void PushRaw(LuaThread lua)
+    private void PushHostFunctions(LuaThread lua)
     {
         lua.NewTable();
         Add(lua, [.. new StringLibrary(_machine).Functions, .. _math.Functions, .. _redis.Functions, ("load", LoadText),

@@ -38,7 +38,7 @@ internal enum ScriptVerdict
 internal sealed class ScriptMonitor(CommandContext context)
 {
     // The minimum time between two rounds of serving other clients, in milliseconds.
-    private const int ServeInterval = 10;
+    private const int ServeIntervalMilliseconds = 10;
 
     private static readonly byte[] BusyInScript =
         "-BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.\r\n"u8.ToArray();
@@ -150,7 +150,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     public void ServeOtherClients()
     {
         long now = Milliseconds;
-        if (Host is null || now - _servedAt < ServeInterval || now - _startedAt < Host.BusyThreshold)
+        if (Host is null || now - _servedAt < ServeIntervalMilliseconds || now - _startedAt < Host.BusyThreshold)
             return;
         _servedAt = now;
         bool isFirst = _busyError is null;

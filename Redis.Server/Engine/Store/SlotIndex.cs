@@ -115,7 +115,7 @@ internal sealed class SlotIndex(KeyTable keys)
     {
         Links links = At(entry);
         int slot = KeySlot.Of(keys.KeyAt(entry));
-        LinkTo(slot, links) = links.Next;
+        IncomingLink(slot, links) = links.Next;
         if (links.Next != 0)
             At(links.Next - 1).Previous = links.Previous;
         _counts[slot]--;
@@ -125,13 +125,13 @@ internal sealed class SlotIndex(KeyTable keys)
     {
         Links links = At(from);
         At(to) = links;
-        LinkTo(KeySlot.Of(keys.KeyAt(from)), links) = to + 1;
+        IncomingLink(KeySlot.Of(keys.KeyAt(from)), links) = to + 1;
         if (links.Next != 0)
             At(links.Next - 1).Previous = to + 1;
     }
 
     /// <summary>The link that points to the key with these links: the slot's head, or its predecessor's Next.</summary>
-    private ref int LinkTo(int slot, in Links links) =>
+    private ref int IncomingLink(int slot, in Links links) =>
         ref links.Previous == 0 ? ref _heads[slot] : ref At(links.Previous - 1).Next;
 
     private ref Links At(int entry) => ref _chunks[entry >> ChunkBits][entry & (ChunkSize - 1)];

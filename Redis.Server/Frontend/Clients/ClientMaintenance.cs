@@ -10,7 +10,7 @@ namespace Redis.Server.Frontend;
 /// releases the spare buffers of inactive connections.
 /// </summary>
 internal sealed class ClientMaintenance(
-    ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sample, ServerOptions options,
+    ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates, ServerOptions options,
     ILogger logger)
     : IDisposable
 {
@@ -31,7 +31,7 @@ internal sealed class ClientMaintenance(
 
     private void OnTick()
     {
-        sample();
+        sampleRates();
         _eviction.Run();
         subscriptions.OnTick();
         role.OnTick();

@@ -72,7 +72,7 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
             services.Meter.Statistics.CountError(error);
 
         bool hasFailed = reply.ErrorCount > 0 || reply.Head is [(byte)'-', ..];
-        services.Meter.Ran(request.Command!, args, started, hasFailed, Requests);
+        services.Meter.RecordExecuted(request.Command!, args, started, hasFailed, Requests);
         if (followsClientCaching && request.Command!.Container?.Name != "client")
             Requests.Tracking?.HasCachingCommand = false; // CLIENT CACHING applies to one command
 

@@ -13,7 +13,7 @@ internal sealed class ReplyLatencySampler
     public const int Capacity = 256;
 
     private readonly Lock _lock = new();
-    private readonly long[] _times = new long[Capacity];
+    private readonly long[] _latencies = new long[Capacity];
     private long _count;
     private volatile bool _isDue;
 
@@ -37,7 +37,7 @@ internal sealed class ReplyLatencySampler
     public void Add(long time)
     {
         lock (_lock)
-            _times[_count++ % Capacity] = time;
+            _latencies[_count++ % Capacity] = time;
     }
 
     /// <summary>The p50 and p99 latency in microseconds; zeros if there are no samples.</summary>
@@ -45,7 +45,7 @@ internal sealed class ReplyLatencySampler
     {
         lock (_lock)
         {
-            long[] sorted = [.. _times.Take((int)Math.Min(_count, Capacity)).Order()];
+            long[] sorted = [.. _latencies.Take((int)Math.Min(_count, Capacity)).Order()];
             return sorted.Length == 0 ? (0, 0)
                 : (sorted[(sorted.Length - 1) / 2], sorted[(sorted.Length - 1) * 99 / 100]);
         }

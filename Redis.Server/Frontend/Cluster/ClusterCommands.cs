@@ -33,9 +33,9 @@ internal static class ClusterCommands
             SlotKeysCommand("slot-stats", -4, Flags, SlotStats),
         ]),
         new LocalCommand("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
-            (client, _, reply) => SwitchReads(client, true, reply)),
+            (client, _, reply) => SetFollowerReads(client, true, reply)),
         new LocalCommand("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
-            (client, _, reply) => SwitchReads(client, false, reply)),
+            (client, _, reply) => SetFollowerReads(client, false, reply)),
         new LocalCommand("asking", 1, CommandFlags.Fast, AclCategories.Connection, Ask) { IsNeverQueued = true },
     ];
 
@@ -51,7 +51,7 @@ internal static class ClusterCommands
     }
 
     /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
-    private static void SwitchReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
+    private static void SetFollowerReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
     {
         client.Requests.AllowsFollowerReads = takesFollowerReads;
         reply.Ok();
@@ -60,7 +60,7 @@ internal static class ClusterCommands
     /// <summary>Wraps a subcommand that fails unless the node is in a cluster.</summary>
     private static LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
     {
-        if (!IsRefused(client.Services, reply))
+        if (!RefuseIfNotMember(client.Services, reply))
             handler(client, client.Services.Host.Group, args, reply);
     };
 
@@ -69,7 +69,7 @@ internal static class ClusterCommands
     /// </summary>
     private static NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (services, args, reply) =>
     {
-        if (!IsRefused(services, reply))
+        if (!RefuseIfNotMember(services, reply))
             handler(services, services.Host.Group, args, reply);
     };
 
@@ -104,7 +104,7 @@ internal static class ClusterCommands
 
         // Returns false if the reply is deferred.
         bool Ask(ClientConnection client, CommandArgs args, RespWriter reply) =>
-            IsRefused(client.Services, reply) || client.Services.SlotQueryBarrier.Answer(
+            RefuseIfNotMember(client.Services, reply) || client.Services.SlotQueryBarrier.Answer(
                 client, reply, answer => handler(client, client.Services.Host.Group, default, answer));
     }
 
@@ -126,7 +126,7 @@ internal static class ClusterCommands
 
         bool Ask(ClientConnection client, CommandArgs args, RespWriter reply)
         {
-            if (IndexOf(client).IsComplete)
+            if (SlotIndexOf(client).IsComplete)
             {
                 answer(client, args, reply);
                 return true;
@@ -158,10 +158,10 @@ internal static class ClusterCommands
         }, null);
     }
 
-    private static SlotIndex IndexOf(ClientConnection client) => client.Services.SlotIndexer.Use();
+    private static SlotIndex SlotIndexOf(ClientConnection client) => client.Services.SlotIndexer.GetOrCreate();
 
     /// <summary>Replies with an error and returns true if this node is not a cluster member yet.</summary>
-    private static bool IsRefused(ClientServices services, RespWriter reply)
+    private static bool RefuseIfNotMember(ClientServices services, RespWriter reply)
     {
         Admission admission = services.Host.Admission;
         if (admission.State is not (NodeState.Uninitialized or NodeState.Joining))
@@ -336,7 +336,7 @@ internal static class ClusterCommands
     private static void Info(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
         IReadOnlyList<ShardView> shards = ShardsOf(client, group);
-        int assigned = client.Services.Topology?.Assigned ?? KeySlot.Count;
+        int assigned = client.Services.Topology?.AssignedSlotCount ?? KeySlot.Count;
         string state = group.Leader is null || assigned < KeySlot.Count ? "fail" : "ok";
         string text = string.Create(CultureInfo.InvariantCulture,
             $"cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{assigned}\r\ncluster_slots_pfail:0\r\n" +
@@ -370,7 +370,7 @@ internal static class ClusterCommands
             return;
         }
 
-        SlotIndex index = IndexOf(client);
+        SlotIndex index = SlotIndexOf(client);
         index.Complete();
         reply.Integer(index.CountOf((int)slot));
     }
@@ -387,7 +387,7 @@ internal static class ClusterCommands
         }
 
         Keyspace keyspace = client.Services.Databases[0];
-        SlotIndex index = IndexOf(client);
+        SlotIndex index = SlotIndexOf(client);
         index.Complete();
         int[] keys =
             [.. index.KeysOf((int)slot).Where(i => !keyspace.IsExpiredAt(i)).Take((int)Math.Min(count, int.MaxValue))];
@@ -398,7 +398,7 @@ internal static class ClusterCommands
 
     private static void SlotStats(ClientConnection client, GroupView group, CommandArgs args, RespWriter reply)
     {
-        SlotIndex index = IndexOf(client);
+        SlotIndex index = SlotIndexOf(client);
         index.Complete();
         SlotStatistics.Reply(
             ShardsOf(client, group).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),

@@ -9,7 +9,7 @@ internal interface ITopology
     IReadOnlyList<ShardGroup> Groups { get; }
 
     /// <summary>The number of slots that some group serves.</summary>
-    int Assigned { get; }
+    int AssignedSlotCount { get; }
 
     /// <summary>The group that is a slot's stable owner, migration source or migration target; null if none.</summary>
     ShardGroup? Owner(int slot, SlotRole role);

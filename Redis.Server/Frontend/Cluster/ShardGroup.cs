@@ -34,7 +34,7 @@ internal readonly record struct SlotRange(int First, int Last, SlotRole Role, lo
     /// Whether two lists give the same slots the same roles, ignoring sessions and how ranges are split.
     /// </summary>
     public static bool AreSame(IReadOnlyList<SlotRange> one, IReadOnlyList<SlotRange> other) =>
-        Joined(one).SequenceEqual(Joined(other));
+        MergeAdjacent(one).SequenceEqual(MergeAdjacent(other));
 
     /// <summary>Appends a slot, and extends the last range if the slot continues it.</summary>
     public static void Add(List<SlotRange> ranges, int slot, SlotRole role, long session)
@@ -47,7 +47,7 @@ internal readonly record struct SlotRange(int First, int Last, SlotRole Role, lo
     }
 
     /// <summary>Sorts the ranges, drops their sessions, and merges adjacent ranges of the same role.</summary>
-    private static List<SlotRange> Joined(IReadOnlyList<SlotRange> ranges)
+    private static List<SlotRange> MergeAdjacent(IReadOnlyList<SlotRange> ranges)
     {
         List<SlotRange> joined = [];
         foreach (SlotRange range in ranges.OrderBy(range => range.First))

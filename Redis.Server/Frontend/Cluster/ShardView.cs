@@ -22,7 +22,7 @@ internal readonly record struct NodeView(string Id, string Address, bool IsLeade
 /// </summary>
 internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IReadOnlyList<NodeView> Nodes, bool IsOwn)
 {
-    private static readonly IReadOnlyList<SlotRange> All = [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)];
+    private static readonly IReadOnlyList<SlotRange> AllSlots = [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)];
 
     /// <summary>
     /// The ranges shown to clients. Importing slots are omitted, because clients reach them only through ASK.
@@ -30,7 +30,7 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
     public IEnumerable<SlotRange> VisibleRanges => Ranges.Where(range => range.Role != SlotRole.Importing);
 
     /// <summary>The slots of this node's group.</summary>
-    public static IReadOnlyList<SlotRange> RangesOf(ITopology? topology) => topology?.Own.Ranges ?? All;
+    public static IReadOnlyList<SlotRange> RangesOf(ITopology? topology) => topology?.Own.Ranges ?? AllSlots;
 
     /// <summary>All groups, ordered by id.</summary>
     public static IReadOnlyList<ShardView> Of(GroupView group, ITopology? topology, PeerMesh mesh)

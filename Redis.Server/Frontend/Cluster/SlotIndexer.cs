@@ -20,7 +20,7 @@ internal sealed class SlotIndexer(ClientServices services)
     private Keyspace Keyspace => services.Databases[0];
 
     /// <summary>Returns the index, creating it if necessary. It may be incomplete. Apply thread only.</summary>
-    public SlotIndex Use()
+    public SlotIndex GetOrCreate()
     {
         Volatile.Write(ref _usedAt, Platform.TickCount);
         Keyspace.IndexSlots(true);

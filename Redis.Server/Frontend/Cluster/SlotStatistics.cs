@@ -9,27 +9,27 @@ internal static class SlotStatistics
     // The index of the first argument after "CLUSTER SLOT-STATS".
     private const int FirstArgument = 2;
 
-    public static void Reply(IEnumerable<SlotRange> own, SlotIndex keys, CommandArgs args, RespWriter reply)
+    public static void Reply(IEnumerable<SlotRange> ownRanges, SlotIndex keys, CommandArgs args, RespWriter reply)
     {
         if (args.Is(FirstArgument, "slotsrange"u8) && args.Count == 5)
-            ReplyRange(own, keys, args, reply);
+            ReplyRange(ownRanges, keys, args, reply);
         else if (args.Is(FirstArgument, "orderby"u8))
-            ReplyOrdered(own, keys, args, reply);
+            ReplyOrdered(ownRanges, keys, args, reply);
         else
             reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1], "'. Try CLUSTER HELP."u8);
     }
 
-    private static void ReplyRange(IEnumerable<SlotRange> own, SlotIndex keys, CommandArgs args, RespWriter reply)
+    private static void ReplyRange(IEnumerable<SlotRange> ownRanges, SlotIndex keys, CommandArgs args, RespWriter reply)
     {
         if (!TrySlot(args[3], out long first) || !TrySlot(args[4], out long last))
             reply.Error("ERR Invalid or out of range slot"u8);
         else if (first > last)
             reply.Error($"ERR Start slot number {first} is greater than end slot number {last}");
         else
-            Write([.. Count(own, keys).Where(slot => slot.Number >= first && slot.Number <= last)], reply);
+            Write([.. Count(ownRanges, keys).Where(slot => slot.Number >= first && slot.Number <= last)], reply);
     }
 
-    private static void ReplyOrdered(IEnumerable<SlotRange> own, SlotIndex keys, CommandArgs args, RespWriter reply)
+    private static void ReplyOrdered(IEnumerable<SlotRange> ownRanges, SlotIndex keys, CommandArgs args, RespWriter reply)
     {
         if (!args.Is(3, "key-count"u8))
         {
@@ -66,7 +66,7 @@ internal static class SlotStatistics
             isAscending |= isOrder && args.Is(i, "asc"u8);
         }
 
-        IEnumerable<(int Number, int Keys)> slots = Count(own, keys);
+        IEnumerable<(int Number, int Keys)> slots = Count(ownRanges, keys);
         slots = isAscending
             ? slots.OrderBy(static slot => slot.Keys)
             : slots.OrderByDescending(static slot => slot.Keys);
@@ -74,8 +74,8 @@ internal static class SlotStatistics
     }
 
     /// <summary>Counts the keys of each slot that this node's shard group owns, in slot order.</summary>
-    private static IEnumerable<(int Number, int Keys)> Count(IEnumerable<SlotRange> own, SlotIndex keys) =>
-        own.SelectMany(static range => Enumerable.Range(range.First, range.Last - range.First + 1))
+    private static IEnumerable<(int Number, int Keys)> Count(IEnumerable<SlotRange> ownRanges, SlotIndex keys) =>
+        ownRanges.SelectMany(static range => Enumerable.Range(range.First, range.Last - range.First + 1))
             .Select(slot => (slot, keys.CountOf(slot)));
 
     private static bool TrySlot(ReadOnlySpan<byte> text, out long slot) =>

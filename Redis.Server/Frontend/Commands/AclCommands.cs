@@ -10,8 +10,8 @@ namespace Redis.Server.Frontend;
 internal static class AclCommands
 {
     // The flags of the subcommands that are not administrative.
-    private const CommandFlags Anyone = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
-    private const CommandFlags Admin = Anyone | CommandFlags.Admin;
+    private const CommandFlags NonAdmin = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
+    private const CommandFlags Admin = NonAdmin | CommandFlags.Admin;
     private const int MaxPasswordBits = 4096;
 
     public static LocalCommand SetUser { get; } = new("setuser", -3, Admin, AclCategories.None, Set);
@@ -27,11 +27,11 @@ internal static class AclCommands
             new LocalCommand("getuser", 3, Admin, AclCategories.None, Get) { AllowsPipelining = true },
             new LocalCommand("list", 2, Admin, AclCategories.None, List) { AllowsPipelining = true },
             new LocalCommand("users", 2, Admin, AclCategories.None, Users) { AllowsPipelining = true },
-            new LocalCommand("whoami", 2, Anyone, AclCategories.None,
+            new LocalCommand("whoami", 2, NonAdmin, AclCategories.None,
                 (client, _, reply) =>
                     reply.BulkString(AclText.Bytes(client.Session.User.Name))) { AllowsPipelining = true },
-            new LocalCommand("cat", -2, Anyone, AclCategories.None, Categories) { AllowsPipelining = true },
-            new LocalCommand("genpass", -2, Anyone, AclCategories.None, GeneratePassword) { AllowsPipelining = true },
+            new LocalCommand("cat", -2, NonAdmin, AclCategories.None, Categories) { AllowsPipelining = true },
+            new LocalCommand("genpass", -2, NonAdmin, AclCategories.None, GeneratePassword) { AllowsPipelining = true },
             new LocalCommand("dryrun", -4, Admin, AclCategories.None, DryRun) { AllowsPipelining = true },
             new LocalCommand("log", -2, Admin, AclCategories.None, AclLogCommand.Run),
             new LocalCommand("load", 2, Admin, AclCategories.None, AclFileCommands.Load),
@@ -142,7 +142,7 @@ internal static class AclCommands
     {
         if (args.Count > 3)
         {
-            WrongCount(args, reply);
+            WriteArityError(args, reply);
             return;
         }
 
@@ -184,7 +184,7 @@ internal static class AclCommands
         long bits = 256;
         if (args.Count > 3)
         {
-            WrongCount(args, reply);
+            WriteArityError(args, reply);
         }
         else if (args.Count == 3 && !Numbers.TryParseInteger(args[2], out bits))
         {
@@ -225,6 +225,6 @@ internal static class AclCommands
     }
 
     /// <summary>Writes the arity error of the subcommands that take an optional argument.</summary>
-    public static void WrongCount(CommandArgs args, RespWriter reply) =>
+    public static void WriteArityError(CommandArgs args, RespWriter reply) =>
         reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1], "'. Try ACL HELP."u8);
 }

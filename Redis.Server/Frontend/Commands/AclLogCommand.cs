@@ -11,7 +11,7 @@ internal static class AclLogCommand
         long count = ShownByDefault;
         if (args.Count > 3)
         {
-            AclCommands.WrongCount(args, reply);
+            AclCommands.WriteArityError(args, reply);
         }
         else if (args.Count == 3 && args.Is(2, "reset"u8))
         {

@@ -177,7 +177,7 @@ internal static class ClientCommands
             }
 
             reply.Ok();
-            End(client, found);
+            Disconnect(client, found);
             return;
         }
 
@@ -187,7 +187,7 @@ internal static class ClientCommands
         ClientConnection[] targets = [.. client.Services.Clients.All.Where(c => filter.Matches(c, client))];
         reply.Integer(targets.Length);
         foreach (ClientConnection target in targets)
-            End(client, target);
+            Disconnect(client, target);
     }
 
     private static void Pause(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -279,7 +279,7 @@ internal static class ClientCommands
         args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut : args.Is(at, "error"u8)
             ? UnblockReason.Error : null;
 
-    private static void End(ClientConnection caller, ClientConnection target)
+    private static void Disconnect(ClientConnection caller, ClientConnection target)
     {
         if (target == caller)
         {

@@ -7,7 +7,7 @@ internal static class MonitorCommands
     [
         new LocalCommand(
             "monitor", 1, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale,
-            AclCategories.None, Watch)
+            AclCategories.None, StartMonitoring)
         {
             InTransaction = (_, _, reply) =>
             {
@@ -17,7 +17,7 @@ internal static class MonitorCommands
         },
     ];
 
-    private static void Watch(ClientConnection client, CommandArgs args, RespWriter reply)
+    private static void StartMonitoring(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // As in Redis, a repeated MONITOR gets no reply. Neither does a client that has closed its sending side.
         if (client.ApplySide.IsMonitor || client.Requests.HasInputEnded)

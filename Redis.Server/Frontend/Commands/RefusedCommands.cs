@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend;
 internal static class RefusedCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
-    private const string Modules = "modules cannot be loaded";
+    private const string NoModulesReason = "modules cannot be loaded";
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -16,9 +16,9 @@ internal static class RefusedCommands
         [
             new LocalCommand("list", 2, Admin, AclCategories.None, List),
             HelpSubcommand.Create("MODULE"),
-            Row("load", -3, Admin | CommandFlags.NoAsyncLoading, Modules),
-            Row("loadex", -3, Admin | CommandFlags.NoAsyncLoading, Modules),
-            Row("unload", 3, Admin | CommandFlags.NoAsyncLoading, Modules),
+            Row("load", -3, Admin | CommandFlags.NoAsyncLoading, NoModulesReason),
+            Row("loadex", -3, Admin | CommandFlags.NoAsyncLoading, NoModulesReason),
+            Row("unload", 3, Admin | CommandFlags.NoAsyncLoading, NoModulesReason),
         ]),
     ];
 

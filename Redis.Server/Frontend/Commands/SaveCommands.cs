@@ -61,7 +61,7 @@ internal static class SaveCommands
     }
 
     private static void BackgroundSave(ClientConnection client, CommandArgs args, RespWriter reply,
-        ReadOnlySpan<byte> done)
+        ReadOnlySpan<byte> successReply)
     {
         if (args.Count > 2 || (args.Count == 2 && !args.Is(1, "schedule"u8)))
         {
@@ -70,7 +70,7 @@ internal static class SaveCommands
         else if (IsReady(client, reply))
         {
             _ = client.Services.Host.Snapshots.TakeAsync(keepsTail: true);
-            reply.SimpleString(done);
+            reply.SimpleString(successReply);
         }
     }
 

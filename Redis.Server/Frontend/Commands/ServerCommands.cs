@@ -110,7 +110,7 @@ internal static class ServerCommands
             return true;
         }
 
-        _ = EndAsync(client, saves, isNow, isForced);
+        _ = ShutdownAsync(client, saves, isNow, isForced);
         return false; // on success the connection closes without a reply
     }
 
@@ -118,7 +118,7 @@ internal static class ServerCommands
     /// Takes a snapshot if SAVE was given, and then shuts down. If the snapshot fails (TakeAsync returns a reason),
     /// replies with an error instead, unless FORCE was given.
     /// </summary>
-    private static async Task EndAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
+    private static async Task ShutdownAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
     {
         ClientServices services = client.Services;
         if (saves && services.Host.Consensus.IsStarted

@@ -71,7 +71,7 @@ internal static class SubscribeCommands
 
         client.Services.SubscriptionBarrier.Add(client, writer =>
         {
-            if (LateRefusal(client, names, kind) is { } error)
+            if (RecheckPermissions(client, names, kind) is { } error)
                 writer.Error(error);
             else
                 WriteUnmuted(client, writer, () => Subscribe(client, names, writer, kind));
@@ -83,7 +83,7 @@ internal static class SubscribeCommands
     /// Checks the permissions again just before subscribing, and returns an error or null. They may have changed while
     /// the node caught up, and messages are not checked individually.
     /// </summary>
-    private static string? LateRefusal(ClientConnection client, byte[][] names, SubscriptionKind kind)
+    private static string? RecheckPermissions(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {
         // The client may have got in without a password only because this node had not yet applied the entry that set
         // one.
@@ -133,7 +133,7 @@ internal static class SubscribeCommands
         foreach (byte[] name in names)
         {
             client.ApplySide.Channels.Subscribe(client.ApplySide, kind, name);
-            Confirm(reply, word);
+            WriteConfirmationHeader(reply, word);
             reply.BulkString(name);
             reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
@@ -152,7 +152,7 @@ internal static class SubscribeCommands
 
         if (names.Length == 0)
         {
-            Confirm(reply, word);
+            WriteConfirmationHeader(reply, word);
             reply.Null();
             reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
@@ -160,13 +160,13 @@ internal static class SubscribeCommands
         foreach (byte[] name in names)
         {
             client.ApplySide.Channels.Unsubscribe(client.ApplySide, kind, name);
-            Confirm(reply, word);
+            WriteConfirmationHeader(reply, word);
             reply.BulkString(name);
             reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
     }
 
-    private static void Confirm(RespWriter reply, ReadOnlySpan<byte> word)
+    private static void WriteConfirmationHeader(RespWriter reply, ReadOnlySpan<byte> word)
     {
         reply.PushHeader(3);
         reply.BulkString(word);

@@ -45,7 +45,7 @@ internal static class ConfigRewrite
         foreach (string line in TextFile.Lines(old.TrimEnd('\n', '\r')))
         {
             Directive directive = Parse(line);
-            Option? option = directive.IsUnbalanced ? null : table.Find(directive.Name);
+            Option? option = directive.HasUnbalancedQuotes ? null : table.Find(directive.Name);
             if (userLines is not null && directive.Is("user"))
                 continue;
             if (option is null)

@@ -8,9 +8,9 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     private static readonly SearchValues<char> NameCharacters =
         SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.");
 
-    public string Name => IsUnbalanced ? NamePrefix : Words[0];
+    public string Name => HasUnbalancedQuotes ? NamePrefix : Words[0];
 
-    public bool Is(string name) => !IsUnbalanced && Name.Equals(name, StringComparison.OrdinalIgnoreCase);
+    public bool Is(string name) => !HasUnbalancedQuotes && Name.Equals(name, StringComparison.OrdinalIgnoreCase);
 
     public IReadOnlyList<string> Arguments => [.. Words.Skip(1)];
 
@@ -23,7 +23,7 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
         ? Arguments : Words.Count == 1 || Words[1] is "\"\"" or "''" ? [""] : Words[1].Split(' ');
 
     /// <summary>Whether the line has unbalanced quotes and therefore could not be split into words.</summary>
-    public bool IsUnbalanced => Words.Count == 0;
+    public bool HasUnbalancedQuotes => Words.Count == 0;
 
     /// <summary>
     /// The text up to the first character that is not valid in a name. For "name=value" it is "name".

@@ -49,7 +49,7 @@ internal static class DirectiveLoader
         // holds no secret.
         Directive shown = options.Table.Find(directive.NamePrefix)?.Has(OptionFlags.Sensitive) == false
             ? directive : directive.Redacted;
-        if (directive.IsUnbalanced)
+        if (directive.HasUnbalancedQuotes)
             throw shown.ToException("Unbalanced quotes in configuration line");
         if (ByteText.HasEscapedBytes(directive.Text))
             options.InvalidUtf8Locations.Add($"{directive.Source}, line {directive.Line}");

@@ -14,7 +14,7 @@ internal sealed class MemoryOption(string name, long initial, long min, OptionFl
     /// <summary>
     /// Smaller values are silently raised to this one, as in Redis. Values below <c>min</c> are rejected instead.
     /// </summary>
-    public long Floor { get; init; }
+    public long ClampedMinimum { get; init; }
 
     public override string Accepts => min > 0 ? $"bytes, at least {MemorySize.Format(min)}" : "bytes";
 
@@ -39,7 +39,7 @@ internal sealed class MemoryOption(string name, long initial, long min, OptionFl
         if (value < min || value == long.MaxValue)
             return $"argument must be between {min} and {long.MaxValue} inclusive";
 
-        value = Math.Max(value, Floor);
+        value = Math.Max(value, ClampedMinimum);
         return null;
     }
 

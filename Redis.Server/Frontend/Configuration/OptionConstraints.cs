@@ -57,10 +57,10 @@ internal static class OptionConstraints
     /// Requires a timeout to exceed an interval. If the election timeout is not longer than the heartbeat and timer
     /// intervals, followers start elections endlessly.
     /// </summary>
-    private static OptionConstraint RequireLonger(string name, Func<TimeSpan> time, string interval,
-        Func<TimeSpan> length) =>
-        new(name, interval, () => time() > length() ? null
-            : $"{name} ({time().TotalMilliseconds}) has to be longer than {interval} ({length().TotalMilliseconds}), better several times as long");
+    private static OptionConstraint RequireLonger(string timeoutName, Func<TimeSpan> timeout, string intervalName,
+        Func<TimeSpan> intervalLength) =>
+        new(timeoutName, intervalName, () => timeout() > intervalLength() ? null
+            : $"{timeoutName} ({timeout().TotalMilliseconds}) has to be longer than {intervalName} ({intervalLength().TotalMilliseconds}), better several times as long");
 
     private static IEnumerable<(string One, string Other)> Combinations(string[] names) =>
         names.SelectMany((one, i) => names.Skip(i + 1).Select(other => (one, other)));

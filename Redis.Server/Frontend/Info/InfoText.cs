@@ -21,7 +21,7 @@ internal static class InfoText
         }
     }
 
-    public static string Human(long bytes) => bytes switch
+    public static string HumanBytes(long bytes) => bytes switch
     {
         < 1L << 10 => $"{bytes}B",
         < 1L << 20 => Scaled(bytes, 1L << 10, "K"),

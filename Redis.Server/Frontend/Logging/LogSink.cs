@@ -26,26 +26,26 @@ internal sealed class LogSink : IDisposable
     private readonly Thread _thread;
     private readonly string? _path;
     private readonly Stream? _output;
-    private readonly SystemLog? _system;
+    private readonly SystemLog? _syslog;
     private Stream? _launcher;
     private readonly TimeProvider _clock;
 
     /// <summary>Logs to the configured log file, or to standard output.</summary>
     /// <param name="options">The node's options.</param>
-    /// <param name="starter">
+    /// <param name="launcher">
     /// A stream to the process that launched this daemon. It gets a copy of the lines until
     /// <see cref="DetachFromLauncher"/>.
     /// </param>
-    public LogSink(ServerOptions options, Stream? starter = null)
-        : this(options.LogFile.Length > 0 ? options.ResolvePath(options.LogFile) : null, TimeProvider.System, starter,
+    public LogSink(ServerOptions options, Stream? launcher = null)
+        : this(options.LogFile.Length > 0 ? options.ResolvePath(options.LogFile) : null, TimeProvider.System, launcher,
             SystemLog.Open(options.Syslog))
     {
     }
 
-    public LogSink(string? path, TimeProvider clock, Stream? starter = null, SystemLog? system = null)
+    public LogSink(string? path, TimeProvider clock, Stream? launcher = null, SystemLog? system = null)
     {
-        _system = system;
-        _launcher = starter;
+        _syslog = system;
+        _launcher = launcher;
         _path = path;
         _clock = clock;
         if (path is null)
@@ -78,7 +78,7 @@ internal sealed class LogSink : IDisposable
     public void Write(LogVerbosity verbosity, string message)
     {
         DateTimeOffset now = _clock.GetLocalNow();
-        _system?.Write(now, verbosity, message);
+        _syslog?.Write(now, verbosity, message);
         string time = now.ToString("dd MMM yyyy HH:mm:ss.fff", CultureInfo.InvariantCulture);
         byte[] line = Encoding.UTF8.GetBytes($"{Environment.ProcessId}:{Role} {time} {Letter(verbosity)} {message}\n");
         try
@@ -100,7 +100,7 @@ internal sealed class LogSink : IDisposable
         _lines.CompleteAdding();
         if (_thread.Join(FlushTimeout))
             _output?.Dispose();
-        _system?.Dispose();
+        _syslog?.Dispose();
     }
 
     private void Run()

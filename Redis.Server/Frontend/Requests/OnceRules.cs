@@ -20,8 +20,8 @@ internal static class OnceRules
     /// <summary>The error reply if the request cannot have a token; otherwise null.</summary>
     /// <param name="client">The sender.</param>
     /// <param name="args">The request, including RAFT.ONCE and the token.</param>
-    /// <param name="inside">The wrapped command; null if there is none, or it is unknown.</param>
-    public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? inside)
+    /// <param name="innerCommand">The wrapped command; null if there is none, or it is unknown.</param>
+    public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? innerCommand)
     {
         if (args[1].Length is 0 or > StoredReplies.MaxTokenBytes)
             return TokenLengthError;
@@ -37,8 +37,8 @@ internal static class OnceRules
 
         // A token with a command is allowed only outside a transaction.
         return queue.IsOpen ? OneTokenPerTransactionError
-            : inside is not null && (inside == OnceCommand.Row || TransactionControl.IsControl(inside, queue)
-                || ChangesClusterFromNode(inside)) ? TokenNotAllowedError(inside)
+            : innerCommand is not null && (innerCommand == OnceCommand.Row || TransactionControl.IsControl(innerCommand, queue)
+                || ChangesClusterFromNode(innerCommand)) ? TokenNotAllowedError(innerCommand)
             : null;
     }
 
@@ -67,11 +67,11 @@ internal static class OnceRules
     /// Builds the log payload of a request with a token. If rename-command is in use, the request is rebuilt with the
     /// original command names.
     /// </summary>
-    public static ReadOnlyMemory<byte> ToPayload(ClientConnection client, CommandArgs args, Command inside,
+    public static ReadOnlyMemory<byte> ToPayload(ClientConnection client, CommandArgs args, Command innerCommand,
         ReadOnlyMemory<byte> frame)
     {
         if (client.Services.Commands.HasRenamed)
-            frame = OnceCommand.Build(args[1], inside, OnceCommand.Unwrap(OnceCommand.Row, args));
+            frame = OnceCommand.Build(args[1], innerCommand, OnceCommand.Unwrap(OnceCommand.Row, args));
 
         return WithProtocol(client, frame);
     }

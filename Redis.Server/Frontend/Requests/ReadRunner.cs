@@ -31,7 +31,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     // before it was taken.
     private long _runThrough;
     private long _now;
-    private bool _leads;
+    private bool _isLeader;
 
     /// <summary>
     /// Answers a client's oldest request, a read. Returns false if it has to wait or to run elsewhere.
@@ -52,21 +52,21 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
         // Prepare returns false if the command is too slow for a network thread.
         if (!runner.Prepare(read.Payload, read.Command, read.Arguments) && isInline)
-            return HandOver(stream);
+            return DeferToApplyThread(stream);
 
-        if (runner.IsWritingFunction && TryPromote(stream, read))
+        if (runner.IsWritingFunction && TryConvertToWrite(stream, read))
             return read.State == RequestState.Resolved;
 
         // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
         // transaction that contains one must not run twice.
         bool runsOnce = read.Command is null && stream.LocalCommands is not null;
-        if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryRepeat(stream, read, entry: null))
+        if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryWaitForEntry(stream, read, entry: null))
             return false;
 
         _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
 
         // Only the leader proposes a read as an entry in order to cache its result ("write-back").
-        _context.SkipsWriteBack = !_leads;
+        _context.SkipsWriteBack = !_isLeader;
         if (IsAborted(read, loop.ClusterTime))
         {
             responder.EndReply(stream, read);
@@ -89,8 +89,8 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         }
 
         // The reply was discarded. Either it was too long for a network thread, or the read needs a log entry first.
-        return _context.Reply.IsDeferred ? HandOver(stream)
-            : !TryRepeat(stream, read, _context.NeedsWriteBack ? read.Payload.ToArray() : null);
+        return _context.Reply.IsDeferred ? DeferToApplyThread(stream)
+            : !TryWaitForEntry(stream, read, _context.NeedsWriteBack ? read.Payload.ToArray() : null);
     }
 
     /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
@@ -130,11 +130,11 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
         _runThrough = last;
         _now = host.ReadTime();
-        _leads = host.Consensus.State.Role == RaftRole.Leader;
+        _isLeader = host.Consensus.State.Role == RaftRole.Leader;
     }
 
     /// <summary>Leaves the client's read to the dedicated apply thread. Always returns false (not answered).</summary>
-    private bool HandOver(RequestStream stream)
+    private bool DeferToApplyThread(RequestStream stream)
     {
         responder.Unfinished = stream;
         return false;
@@ -163,7 +163,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     /// the function was read-only. The function has since been replaced, and its new version may write. The client's
     /// requests stay in order, because its connection holds back writes while an FCALL read is in flight.
     /// </summary>
-    private bool TryPromote(RequestStream stream, ClientRequest read)
+    private bool TryConvertToWrite(RequestStream stream, ClientRequest read)
     {
         if (stream.HasLaterWrite() || _context.Version < GroupVersion.ProposalIds)
             return false;
@@ -184,7 +184,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     /// Proposes the given entry, or a tick if it is null, and makes the read wait for it. Returns false if nothing can
     /// be proposed.
     /// </summary>
-    private bool TryRepeat(RequestStream stream, ClientRequest read, byte[]? entry)
+    private bool TryWaitForEntry(RequestStream stream, ClientRequest read, byte[]? entry)
     {
         read.Assert(!read.UsesClusterTime, "a read waits for at most one entry");
         read.UsesClusterTime = true;

@@ -290,7 +290,7 @@ internal sealed class Responder
     private void AnswerResolved(RequestStream stream, ClientRequest request)
     {
         BeginReply(stream);
-        _meter.Answered(request, stream);
+        _meter.RecordAnswered(request, stream);
         if (request.WasRelayed)
             _host.Router!.WriteRelayedReply(stream, request, _reply);
         else

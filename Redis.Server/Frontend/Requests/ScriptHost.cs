@@ -18,7 +18,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
     // A separate writer for the replies to other clients, because the engine's writer holds the script's reply.
     private readonly RespWriter _reply = responder.CreateWriter(canBeDropped: false);
     // How many items of the apply loop's queue have been examined during the current script.
-    private int _visited;
+    private int _visitedCount;
 
     public long BusyThreshold => host.BusyThreshold;
 
@@ -38,12 +38,12 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         responder.Flush(); // replies from before the script
         if (isFirst)
         {
-            _visited = 0;
+            _visitedCount = 0;
             foreach (ref readonly Work work in loop.RestOfBatch)
                 Visit(work);
         }
 
-        loop.VisitQueued(ref _visited, Visit);
+        loop.VisitQueued(ref _visitedCount, Visit);
         foreach (RequestStream stream in _streams)
         {
             while (stream.Head is { } request && TryWriteReply(stream, request))
@@ -81,7 +81,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         {
             // The reply already exists, and does not come from another shard group.
             case RequestState.Resolved when !request.WasRelayed:
-                meter.Answered(request, stream);
+                meter.RecordAnswered(request, stream);
                 _reply.Raw(request.Reply.Span);
                 return true;
             case RequestState.Ready when !mayRun:

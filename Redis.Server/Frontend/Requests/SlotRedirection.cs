@@ -18,7 +18,7 @@ internal sealed class SlotRedirection(Func<ITopology?> topology, CommandTable ta
     /// <summary>
     /// Returns the completed redirection. Other errors, and requests without a key, keep their original reply.
     /// </summary>
-    public byte[] Correct(byte[] refusal, ClientRequest request)
+    public byte[] CompleteRedirection(byte[] refusal, ClientRequest request)
     {
         if (!refusal.AsSpan().StartsWith("-MOVED 0 "u8))
             return refusal;

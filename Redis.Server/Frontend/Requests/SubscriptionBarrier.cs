@@ -71,14 +71,14 @@ internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus conse
     /// Ends a subscription request whose client has left (no reply) or has timed out (an error). Returns whether it
     /// did.
     /// </summary>
-    private bool TryFail(PendingSubscription start)
+    private bool TryFail(PendingSubscription pending)
     {
-        if (!start.Client.Requests.HasInputEnded && Platform.TickCount < start.Deadline)
+        if (!pending.Client.Requests.HasInputEnded && Platform.TickCount < pending.Deadline)
             return false;
 
-        applyLoop.Complete(start.Client.Requests, reply =>
+        applyLoop.Complete(pending.Client.Requests, reply =>
             reply.Raw(
-                start.Client.Requests.HasInputEnded ? [] : consensus.RefusalUnlessLeader() ?? Admission.NoLeader));
+                pending.Client.Requests.HasInputEnded ? [] : consensus.RefusalUnlessLeader() ?? Admission.NoLeader));
         return true;
     }
 

@@ -10,7 +10,7 @@ namespace Redis.Server.Frontend;
 /// <remarks>
 /// <para>
 /// Accepted reads and writes need no barrier, because their permissions are checked again when they are applied
-/// (<see cref="OrderedRights"/>). An OOM error does wait for the barrier, because deletions that this node has not
+/// (<see cref="ApplyTimeAclCheck"/>). An OOM error does wait for the barrier, because deletions that this node has not
 /// applied yet may have freed memory.
 /// </para>
 /// <para>

@@ -17,7 +17,7 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     private const long LowWatermark = HighWatermark / 2;
 
     // Non-null while clients are paused; completed to resume them.
-    private volatile Completion? _capacity;
+    private volatile Completion? _resumed;
     private long _largestWrite;
     private long _backlog;
     private long _shrankAt;
@@ -30,7 +30,7 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     public bool IsOverdue { get; private set; }
 
     /// <summary>Completes when clients may be read from.</summary>
-    public Task WaitForCapacityAsync() => _capacity is { } capacity ? capacity.Task : Task.CompletedTask;
+    public Task WaitForCapacityAsync() => _resumed is { } capacity ? capacity.Task : Task.CompletedTask;
 
     /// <summary>
     /// Records the size of a write. Both watermarks are raised by the largest recent write, so that one huge write does
@@ -43,13 +43,13 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     public void Update(long backlog)
     {
         _largestWrite = backlog > LowWatermark ? _largestWrite : 0;
-        if (_capacity is null && !IsOverdue)
+        if (_resumed is null && !IsOverdue)
         {
             if (backlog > HighWatermark + _largestWrite)
             {
                 Volatile.Write(ref _holdCount, _holdCount + 1);
                 _shrankAt = time.GetTimestamp();
-                _capacity = new Completion();
+                _resumed = new Completion();
             }
         }
         else if (backlog <= LowWatermark + _largestWrite)
@@ -71,6 +71,6 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     private void Release(bool isOverdue)
     {
         IsOverdue = isOverdue;
-        Interlocked.Exchange(ref _capacity, null)?.SetResult();
+        Interlocked.Exchange(ref _resumed, null)?.SetResult();
     }
 }

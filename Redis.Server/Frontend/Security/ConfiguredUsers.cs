@@ -96,7 +96,7 @@ internal static class ConfiguredUsers
                 directive, words[0], "Duplicate user found. A user can only be defined once in config files");
         }
 
-        if (!AclRules.TryMerge([.. words.Skip(1)], out List<string> merged, out string unmatched))
+        if (!AclRules.TryJoinSelectors([.. words.Skip(1)], out List<string> merged, out string unmatched))
         {
             throw InvalidDirective(
                 directive, unmatched, $"Unmatched parenthesis in acl selector starting at '{unmatched}'.");

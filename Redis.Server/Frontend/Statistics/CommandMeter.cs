@@ -54,7 +54,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// <param name="failed">Whether it replied with an error.</param>
     /// <param name="client">The client; null if the command came from another node.</param>
     /// <param name="replyBytes">The length of the reply.</param>
-    public void Ran(Command command, CommandArgs args, long started, bool failed, IClientIdentity? client,
+    public void RecordExecuted(Command command, CommandArgs args, long started, bool failed, IClientIdentity? client,
         long replyBytes = 0)
     {
         if (Monitors.Count > 0 && client is not null)
@@ -65,7 +65,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         {
             (_untimedCommand, _lastEnd) = (command, started);
             _untimedCalls++;
-            Statistics.OnExecuted(command, 0, failed: false, isTracked: false);
+            Statistics.OnExecuted(command, 0, failed: false, tracksLatency: false);
             return;
         }
 
@@ -87,7 +87,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     void ICommandMeter.OnExecuted(
         Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
-        Ran(command, args, started, failed, (RequestStream?)client, replyBytes);
+        RecordExecuted(command, args, started, failed, (RequestStream?)client, replyBytes);
 
     IScriptCallObserver? ICommandMeter.OnScriptStarting(Command command, CommandArgs args, EngineClient client)
     {
@@ -129,7 +129,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     /// Records a request that was answered without running a command: a refusal, or a reply such as QUEUED that belongs
     /// to a transaction.
     /// </summary>
-    public void Answered(ClientRequest request, IClientIdentity client)
+    public void RecordAnswered(ClientRequest request, IClientIdentity client)
     {
         bool failed = request.Reply.Span is [(byte)'-', ..];
         if (failed)

@@ -22,12 +22,12 @@ internal sealed class CommandRecord(Command command)
     /// <summary>The distribution of durations; null if none was tracked.</summary>
     public LatencyHistogram? Histogram => _histogram;
 
-    public void OnExecuted(long nanoseconds, bool failed, bool isTracked)
+    public void OnExecuted(long nanoseconds, bool failed, bool tracksLatency)
     {
         Calls++;
         Nanoseconds += nanoseconds;
         Failed += failed ? 1 : 0;
-        if (isTracked)
+        if (tracksLatency)
             (_histogram ??= new LatencyHistogram()).Record(nanoseconds);
     }
 
@@ -35,10 +35,10 @@ internal sealed class CommandRecord(Command command)
     /// Adds the duration of earlier calls. Consecutive fast calls are timed together, so each is first counted with a
     /// duration of zero and gets its share here.
     /// </summary>
-    public void AddTime(long nanosecondsEach, int calls, bool isTracked)
+    public void AddTime(long nanosecondsEach, int calls, bool tracksLatency)
     {
         Nanoseconds += nanosecondsEach * calls;
-        if (isTracked)
+        if (tracksLatency)
             (_histogram ??= new LatencyHistogram()).Record(nanosecondsEach, calls);
     }
 

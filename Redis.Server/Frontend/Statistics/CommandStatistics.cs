@@ -28,10 +28,10 @@ internal sealed class CommandStatistics
 
     public CommandRecord? Find(Command command) => command.Ordinal < _records.Length ? _records[command.Ordinal] : null;
 
-    public void OnExecuted(Command command, long nanoseconds, bool failed, bool isTracked)
+    public void OnExecuted(Command command, long nanoseconds, bool failed, bool tracksLatency)
     {
         _processed++;
-        RecordOf(command).OnExecuted(nanoseconds, failed, isTracked);
+        RecordOf(command).OnExecuted(nanoseconds, failed, tracksLatency);
     }
 
     public void OnRejected(Command command) => RecordOf(command).CountRejected();

@@ -18,10 +18,10 @@ internal sealed class HotKeyOptions
     public int Count { get; private set; } = 10;
 
     /// <summary>DURATION: seconds until tracking stops by itself; 0 for no limit.</summary>
-    public long Seconds { get; private set; }
+    public long DurationSeconds { get; private set; }
 
     /// <summary>SAMPLE: one in this many commands is counted.</summary>
-    public long Ratio { get; private set; } = 1;
+    public long SampleRatio { get; private set; } = 1;
 
     /// <summary>SLOTS: the slots whose keys are counted; null for all.</summary>
     public BitArray? Slots { get; private set; }
@@ -140,7 +140,7 @@ internal sealed class HotKeyOptions
         {
             bool isValid = TryRead(operand, 1, MaxDuration, reply, "ERR DURATION must be between 1 and 1000000"u8,
                 out long seconds);
-            Seconds = seconds;
+            DurationSeconds = seconds;
             return isValid;
         }
 
@@ -148,7 +148,7 @@ internal sealed class HotKeyOptions
         {
             bool isValid = TryRead(operand, 1, int.MaxValue, reply, "ERR SAMPLE ratio must be positive"u8,
                 out long ratio);
-            Ratio = ratio;
+            SampleRatio = ratio;
             return isValid;
         }
 

@@ -10,12 +10,12 @@ internal sealed class HotKeyTracker
 {
     private readonly List<KeyPosition> _keys = [];
     private readonly HotKeyOptions _options;
-    private readonly TopKeys? _times;
-    private readonly TopKeys? _bytes;
+    private readonly TopKeys? _topByTime;
+    private readonly TopKeys? _topByBytes;
     private readonly long _startedAt = Platform.UtcNow.ToUnixTimeMilliseconds();
-    private readonly long _started = Platform.Timestamp;
-    private readonly Environment.ProcessCpuUsage _usedBefore = Environment.CpuUsage;
-    private Environment.ProcessCpuUsage _used;
+    private readonly long _startTimestamp = Platform.Timestamp;
+    private readonly Environment.ProcessCpuUsage _cpuAtStart = Environment.CpuUsage;
+    private Environment.ProcessCpuUsage _cpuAtStop;
     private TimeSpan _duration;
 
     // Three cost totals: all commands, the commands in the selected slots, and the sampled commands in those slots.
@@ -26,8 +26,8 @@ internal sealed class HotKeyTracker
     public HotKeyTracker(HotKeyOptions options)
     {
         _options = options;
-        _times = options.CountsTime ? new TopKeys() : null;
-        _bytes = options.CountsBytes ? new TopKeys() : null;
+        _topByTime = options.CountsTime ? new TopKeys() : null;
+        _topByBytes = options.CountsBytes ? new TopKeys() : null;
     }
 
     /// <summary>Whether tracking is still running. Reading it stops a session whose duration has elapsed.</summary>
@@ -35,7 +35,7 @@ internal sealed class HotKeyTracker
     {
         get
         {
-            if (field && _options.Seconds > 0 && Platform.ElapsedSince(_started).TotalSeconds >= _options.Seconds)
+            if (field && _options.DurationSeconds > 0 && Platform.ElapsedSince(_startTimestamp).TotalSeconds >= _options.DurationSeconds)
                 Stop();
             return field;
         }
@@ -46,8 +46,8 @@ internal sealed class HotKeyTracker
     /// <summary>Stops tracking and keeps the results.</summary>
     public void Stop()
     {
-        _duration = Platform.ElapsedSince(_started);
-        _used = Environment.CpuUsage;
+        _duration = Platform.ElapsedSince(_startTimestamp);
+        _cpuAtStop = Environment.CpuUsage;
         IsActive = false;
     }
 
@@ -65,13 +65,13 @@ internal sealed class HotKeyTracker
         }
 
         _selected.Add(nanoseconds, bytes);
-        if (_options.Ratio > 1 && Random.Shared.NextInt64(_options.Ratio) > 0) // samples one command in Ratio
+        if (_options.SampleRatio > 1 && Random.Shared.NextInt64(_options.SampleRatio) > 0) // samples one command in Ratio
             return;
         _sampled.Add(nanoseconds, bytes);
         foreach (KeyPosition key in _keys)
         {
-            _times?.Add(args[key.Position], nanoseconds / _keys.Count);
-            _bytes?.Add(args[key.Position], bytes / _keys.Count);
+            _topByTime?.Add(args[key.Position], nanoseconds / _keys.Count);
+            _topByBytes?.Add(args[key.Position], bytes / _keys.Count);
         }
     }
 
@@ -79,14 +79,14 @@ internal sealed class HotKeyTracker
     public void Write(RespWriter reply)
     {
         bool isActive = IsActive;
-        Environment.ProcessCpuUsage used = isActive ? Environment.CpuUsage : _used;
-        TimeSpan duration = isActive ? Platform.ElapsedSince(_started) : _duration;
-        bool hasSlots = _options.Slots is not null, isSampled = hasSlots && _options.Ratio > 1;
+        Environment.ProcessCpuUsage used = isActive ? Environment.CpuUsage : _cpuAtStop;
+        TimeSpan duration = isActive ? Platform.ElapsedSince(_startTimestamp) : _duration;
+        bool hasSlots = _options.Slots is not null, isSampled = hasSlots && _options.SampleRatio > 1;
         reply.ArrayHeader(1);
         int header = reply.BeginDeferred();
         int fields = 0;
         Field("tracking-active"u8, isActive ? 1 : 0);
-        Field("sample-ratio"u8, _options.Ratio);
+        Field("sample-ratio"u8, _options.SampleRatio);
         reply.BulkString("selected-slots"u8);
         _options.WriteSlots(reply);
         fields++;
@@ -102,14 +102,14 @@ internal sealed class HotKeyTracker
         Field("net-bytes-all-commands-all-slots"u8, _all.Bytes);
         Field("collection-start-time-unix-ms"u8, _startedAt);
         Field("collection-duration-ms"u8, (long)duration.TotalMilliseconds);
-        Field("total-cpu-time-user-ms"u8, (long)(used.UserTime - _usedBefore.UserTime).TotalMilliseconds);
-        Field("total-cpu-time-sys-ms"u8, (long)(used.PrivilegedTime - _usedBefore.PrivilegedTime).TotalMilliseconds);
-        if (_bytes is not null)
-            Field("total-net-bytes"u8, _bytes.Total);
-        if (_times is not null)
-            Keys("by-cpu-time-us"u8, _times, 1000);
-        if (_bytes is not null)
-            Keys("by-net-bytes"u8, _bytes, 1);
+        Field("total-cpu-time-user-ms"u8, (long)(used.UserTime - _cpuAtStart.UserTime).TotalMilliseconds);
+        Field("total-cpu-time-sys-ms"u8, (long)(used.PrivilegedTime - _cpuAtStart.PrivilegedTime).TotalMilliseconds);
+        if (_topByBytes is not null)
+            Field("total-net-bytes"u8, _topByBytes.Total);
+        if (_topByTime is not null)
+            Keys("by-cpu-time-us"u8, _topByTime, 1000);
+        if (_topByBytes is not null)
+            Keys("by-net-bytes"u8, _topByBytes, 1);
         reply.EndDeferred(header, '%', fields);
 
         void Field(ReadOnlySpan<byte> name, long value)

@@ -14,10 +14,10 @@ internal sealed class LatencyHistogram
 {
     private const long MaxNanoseconds = 1_000_000_000;
     private const int SubBuckets = 256;
-    private const int Half = SubBuckets / 2;
+    private const int HalfSubBuckets = SubBuckets / 2;
     private const int Buckets = 23;
 
-    private readonly long[] _counts = new long[(Buckets + 1) * Half];
+    private readonly long[] _counts = new long[(Buckets + 1) * HalfSubBuckets];
 
     /// <summary>The number of recorded durations.</summary>
     public long Count { get; private set; }
@@ -73,18 +73,18 @@ internal sealed class LatencyHistogram
     {
         // Values below 256 have a Log2 of 7 here, and so fall into bucket 0.
         int bucket = BitOperations.Log2((ulong)value | (SubBuckets - 1)) - 7;
-        return ((bucket + 1) * Half) + (int)(value >> bucket) - Half;
+        return ((bucket + 1) * HalfSubBuckets) + (int)(value >> bucket) - HalfSubBuckets;
     }
 
     /// <summary>The range of durations, in nanoseconds, that the counter at an index covers.</summary>
     private static (long Lowest, long Highest) BoundsOf(int index)
     {
-        int bucket = (index / Half) - 1;
-        int sub = (index % Half) + Half;
+        int bucket = (index / HalfSubBuckets) - 1;
+        int sub = (index % HalfSubBuckets) + HalfSubBuckets;
         if (bucket < 0)
         {
             bucket = 0;
-            sub -= Half;
+            sub -= HalfSubBuckets;
         }
 
         return ((long)sub << bucket, ((long)(sub + 1) << bucket) - 1);

@@ -53,7 +53,7 @@ internal sealed class BackupCatalog
         {
             string facts = backup.IsUnfinished ? "unfinished"
                 : backup.Summary is not { Contents: var contents } summary ? $"unreadable: {backup.Failure!.Message}"
-                : $"{contents.TimeText}  {contents.Groups.Count,6}  {InfoText.Human(contents.Size),8}"
+                : $"{contents.TimeText}  {contents.Groups.Count,6}  {InfoText.HumanBytes(contents.Size),8}"
                     + (summary.HasKeys ? "" : "  no keys");
             yield return $"{backup.Name.PadRight(width)}  {ClusterOf(backup)?.Id ?? "?",-8}  {facts}";
         }

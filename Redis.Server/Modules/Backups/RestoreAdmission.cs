@@ -59,7 +59,7 @@ internal static class RestoreAdmission
         long incoming = Math.Max(args[4].Length + loaded, offset == 0 ? DeclaredMemory(args[4]) : 0);
         long capacity = DataCapacity(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
         return incoming <= capacity - services.UsedMemory ? null : Encoding.ASCII.GetBytes(
-            $"-OOM this node has memory for {InfoText.Human(capacity)} of data, which the backup and the present data "
+            $"-OOM this node has memory for {InfoText.HumanBytes(capacity)} of data, which the backup and the present data "
             + "exceed. Cancel the restore with RAFT.RESTORE ABORT\r\n");
     }
 }

@@ -62,7 +62,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
 
             foreach (string node in destination.NamedNodes.Union(destination.Group?.Addresses ?? []))
             {
-                if (AskNode(node, isRequired: destination.NamedNodes.Contains(node)) is not { } info)
+                if (QueryInfo(node, isRequired: destination.NamedNodes.Contains(node)) is not { } info)
                     continue;
 
                 // A node may have several addresses, so compare its run id.
@@ -161,8 +161,8 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         long capacity = RestoreAdmission.DataCapacity(info.Number("total_system_memory"));
         if (capacity > 0 && used + incoming > capacity)
         {
-            throw new IOException($"{node} has memory for {InfoText.Human(capacity)} of data, and would need "
-                + $"{InfoText.Human(incoming)} for the backup beside the {InfoText.Human(used)} that it holds. "
+            throw new IOException($"{node} has memory for {InfoText.HumanBytes(capacity)} of data, and would need "
+                + $"{InfoText.HumanBytes(incoming)} for the backup beside the {InfoText.HumanBytes(used)} that it holds. "
                 + "Give the nodes more memory" + (incoming <= capacity
                     ? ", or remove their keys first (FLUSHALL)" : ""));
         }
@@ -172,17 +172,17 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         if (free > 0 && free < 2 * size)
         {
             throw new IOException(
-                $"{node} has {InfoText.Human(free)} of free disk space, and would need {InfoText.Human(2 * size)}");
+                $"{node} has {InfoText.HumanBytes(free)} of free disk space, and would need {InfoText.HumanBytes(2 * size)}");
         }
 
         if (info.Number("maxmemory") is > 0 and long limit && incoming > limit)
-            output($"warning: the backup's {InfoText.Human(incoming)} exceed maxmemory of {node}, so writes will be refused");
+            output($"warning: the backup's {InfoText.HumanBytes(incoming)} exceed maxmemory of {node}, so writes will be refused");
     }
 
     /// <summary>
     /// Queries a node's INFO. If a node that is not required fails, prints a warning and returns null.
     /// </summary>
-    private RaftInfo? AskNode(string node, bool isRequired)
+    private RaftInfo? QueryInfo(string node, bool isRequired)
     {
         try
         {

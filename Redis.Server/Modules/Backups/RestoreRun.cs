@@ -84,7 +84,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         foreach (BackedUpGroup group in contents.Groups)
         {
             string arriving = group.Arriving.Count > 0 ? $", taking over {string.Join(' ', group.Arriving)}" : "";
-            output($"  {group.ShortId}: slots {string.Join(' ', group.Slots)}{arriving}, {InfoText.Human(group.Size)}");
+            output($"  {group.ShortId}: slots {string.Join(' ', group.Slots)}{arriving}, {InfoText.HumanBytes(group.Size)}");
         }
     }
 

@@ -25,7 +25,7 @@ internal sealed class TransferProgress(string verb, long total, Action<string> o
         if (total > MinReportedBytes
             && (_done * 10 / total > before * 10 / total || Stopwatch.GetElapsedTime(_reportedAt) > MaxReportInterval))
         {
-            output($"  {verb} {InfoText.Human(_done)} of {InfoText.Human(total)} ({_done * 100 / total} %)");
+            output($"  {verb} {InfoText.HumanBytes(_done)} of {InfoText.HumanBytes(total)} ({_done * 100 / total} %)");
             _reportedAt = Stopwatch.GetTimestamp();
         }
     }

@@ -52,13 +52,13 @@ internal static class DebugCommands
         ["listpack"] = new(3, 3, Immediate(DebugValues.ListPack)),
         ["loadaof"] = new(2, 2, Immediate(Reload)),
         ["object"] = new(3, 3, Immediate(DebugValues.Object)),
-        ["pause-cron"] = new(3, 3, Immediate(Accept)),
+        ["pause-cron"] = new(3, 3, Immediate(Ignore)),
         ["populate"] = new(3, 5, DebugPopulate.Run),
         ["protocol"] = new(3, 3, Immediate(DebugProtocol.Run)),
         ["quicklist"] = new(3, 4, Immediate(DebugValues.QuickList)),
         ["quicklist-packed-threshold"] = new(3, 3, Immediate(PackedThreshold)),
         ["reload"] = new(2, 5, Immediate(Reload)),
-        ["replybuffer"] = new(4, 4, Immediate(Accept)),
+        ["replybuffer"] = new(4, 4, Immediate(Ignore)),
         ["sdslen"] = new(3, 3, Immediate(DebugValues.StringLength)),
         ["set-active-expire"] = new(3, 3, Switch((options, isOn) => options with { ExpiresActively = isOn })),
         ["set-disable-deny-scripts"] = new(3, 3, Switch((options, isOn) => options with { ScriptsMayBlock = isOn })),
@@ -115,7 +115,7 @@ internal static class DebugCommands
         new(2, int.MaxValue, Immediate((_, _, reply) => reply.Error($"ERR not supported by RedisRaft: {reason}")));
 
     /// <summary>Replies OK and does nothing, for subcommands that have no meaning here.</summary>
-    private static void Accept(ClientConnection client, CommandArgs args, RespWriter reply) =>
+    private static void Ignore(ClientConnection client, CommandArgs args, RespWriter reply) =>
         reply.SimpleString(Accepted);
 
     private static void Log(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -21,11 +21,11 @@ internal static class DebugProtocol
                 break;
             case "array":
                 reply.ArrayHeader(3);
-                WriteThree(reply);
+                WriteThreeIntegers(reply);
                 break;
             case "set":
                 reply.SetHeader(3);
-                WriteThree(reply);
+                WriteThreeIntegers(reply);
                 break;
             case "map":
                 WriteMap(reply);
@@ -54,7 +54,7 @@ internal static class DebugProtocol
         }
     }
 
-    private static void WriteThree(RespWriter reply)
+    private static void WriteThreeIntegers(RespWriter reply)
     {
         for (int i = 0; i < 3; i++)
             reply.Integer(i);

@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Debugging;
 internal static class DebugValues
 {
     // A DUMP payload wraps the value in a type byte, a version and a checksum.
-    private const int DumpFrame = 1 + 2 + 8;
+    private const int DumpOverhead = 1 + 2 + 8;
 
     public static void Digest(ClientConnection client, CommandArgs args, RespWriter reply) =>
         reply.SimpleString(Encoding.ASCII.GetBytes(RedisDigest.Of(client.Services.Databases).ToString()));
@@ -33,7 +33,7 @@ internal static class DebugValues
             ? ListDetails(quickList) : "";
         reply.SimpleString(Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,
             $"Value at:0x{value.GetHashCode():x12} refcount:{ObjectCommands.RefCountOf(value)} encoding:{value.Encoding} " +
-            $"serializedlength:{dump.Write(value).Length - DumpFrame} lru:{lruClock} lru_seconds_idle:{idle}{list}")));
+            $"serializedlength:{dump.Write(value).Length - DumpOverhead} lru:{lruClock} lru_seconds_idle:{idle}{list}")));
     }
 
     /// <summary>DEBUG LISTPACK. Gives Redis's reply, but prints nothing.</summary>
@@ -41,7 +41,7 @@ internal static class DebugValues
     {
         if (TryFind(client, args, reply, out RedisValue value))
         {
-            Print(reply, value.Encoding == "listpack", "Listpack structure printed on stdout",
+            ReplyStatusOrError(reply, value.Encoding == "listpack", "Listpack structure printed on stdout",
                 "ERR Not a listpack encoded object.");
         }
     }
@@ -51,7 +51,7 @@ internal static class DebugValues
     {
         if (TryFind(client, args, reply, out RedisValue value))
         {
-            Print(reply, value.Object is QuickList, "Quicklist structure printed on stdout",
+            ReplyStatusOrError(reply, value.Object is QuickList, "Quicklist structure printed on stdout",
                 "ERR Not a quicklist encoded object.");
         }
     }
@@ -64,7 +64,7 @@ internal static class DebugValues
         string text = string.Create(CultureInfo.InvariantCulture,
             $"key_sds_len:{args[2].Length}, key_sds_avail:0, key_zmalloc: {HeapSize.Array(args[2].Length)}, " +
             $"val_sds_len:{(value.IsString ? value.Length : 0)}, val_sds_avail:0, val_zmalloc: {value.MemoryBytes}");
-        Print(reply, value.IsString && !value.IsInteger, text, "ERR Not an sds encoded string.");
+        ReplyStatusOrError(reply, value.IsString && !value.IsInteger, text, "ERR Not an sds encoded string.");
     }
 
     public static void TableStatistics(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -112,7 +112,7 @@ internal static class DebugValues
             $" ql_nodes:{list.NodeCount} ql_avg_node:{average:0.00} ql_listpack_max:{list.Fill} ql_compressed:0 ql_uncompressed_size:{bytes}");
     }
 
-    private static void Print(RespWriter reply, bool hasExpectedEncoding, string text, string error)
+    private static void ReplyStatusOrError(RespWriter reply, bool hasExpectedEncoding, string text, string error)
     {
         if (hasExpectedEncoding)
             reply.SimpleString(Encoding.ASCII.GetBytes(text));

@@ -123,11 +123,11 @@ internal static class RaftDebugCommands
             return true;
         }
 
-        _ = CompactedAsync(client, taking);
+        _ = ReplyWhenCompactedAsync(client, taking);
         return false;
     }
 
-    private static async Task CompactedAsync(ClientConnection client, Task<string?> taking)
+    private static async Task ReplyWhenCompactedAsync(ClientConnection client, Task<string?> taking)
     {
         string? failure = await taking.ConfigureAwait(false);
         client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>

@@ -27,7 +27,7 @@ internal static class LoopDetection
     /// Whether accepting the sender of the option as a replica would form a loop. That is so if the sender belongs to
     /// this cluster, or if it offers the replication stream that this cluster follows (<paramref name="source"/>).
     /// </summary>
-    public static bool LeadsBack(ReadOnlySpan<byte> sender, string clusterId, ReplicationSource? source)
+    public static bool WouldFormLoop(ReadOnlySpan<byte> sender, string clusterId, ReplicationSource? source)
     {
         string[] parts = ByteText.Decode(sender).Split(':', 2);
         return parts[0] == clusterId

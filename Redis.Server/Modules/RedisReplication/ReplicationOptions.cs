@@ -38,7 +38,7 @@ internal sealed class ReplicationOptions(OptionTable table)
         "repl-backlog-size", 1 << 20, 1, None,
         "Backlog for plain replicas that reconnect; one that has missed more resynchronizes fully.")
     {
-        Floor = 16 << 10,
+        ClampedMinimum = 16 << 10,
     });
 
     /// <summary>The bytes of the replication stream that are kept for partial resynchronization of replicas.</summary>

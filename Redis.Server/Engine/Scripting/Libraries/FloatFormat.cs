@@ -23,8 +23,8 @@ internal static class FloatFormat
         ReadOnlySpan<char> sizes = specification[1..^1].TrimStart("-+ #0");
         ReadOnlySpan<char> flags = specification[1..^(sizes.Length + 1)];
         int dot = sizes.IndexOf('.');
-        int width = Count(dot < 0 ? sizes : sizes[..dot]);
-        int precision = dot < 0 ? DefaultPrecision : Count(sizes[(dot + 1)..]);
+        int width = ParseOrZero(dot < 0 ? sizes : sizes[..dot]);
+        int precision = dot < 0 ? DefaultPrecision : ParseOrZero(sizes[(dot + 1)..]);
 
         string sign = double.IsNegative(value) || double.IsNaN(value) ? "-"
             : flags.Contains('+') ? "+" : flags.Contains(' ') ? " " : "";
@@ -39,7 +39,7 @@ internal static class FloatFormat
             : (sign + body).PadLeft(width);
     }
 
-    private static int Count(ReadOnlySpan<char> digits) =>
+    private static int ParseOrZero(ReadOnlySpan<char> digits) =>
         digits.IsEmpty ? 0 : int.Parse(digits, CultureInfo.InvariantCulture);
 
     /// <summary>

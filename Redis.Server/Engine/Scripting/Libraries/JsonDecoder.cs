@@ -101,7 +101,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
         }
     }
 
-    private void Descend(LuaThread lua, int depth)
+    private void BeginNestedTable(LuaThread lua, int depth)
     {
         if (depth > options.DecodeMaxDepth || !lua.TryReserve(3))
             throw new LuaErrorException($"Found too many nested data structures ({depth}) at character {_position}");
@@ -110,7 +110,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
 
     private void PushObject(LuaThread lua, int depth)
     {
-        Descend(lua, depth);
+        BeginNestedTable(lua, depth);
         TokenKind token = Next();
         if (token == TokenKind.ObjectEnd)
             return;
@@ -135,7 +135,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
 
     private void PushArray(LuaThread lua, int depth)
     {
-        Descend(lua, depth);
+        BeginNestedTable(lua, depth);
         if (options.MarksDecodedArrays)
         {
             lua.PushReference(options.ArrayMetatable);
@@ -167,12 +167,12 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
             return TokenKind.End;
         switch ((char)_json[_position])
         {
-            case '{': return Mark(TokenKind.ObjectBegin);
-            case '}': return Mark(TokenKind.ObjectEnd);
-            case '[': return Mark(TokenKind.ArrayBegin);
-            case ']': return Mark(TokenKind.ArrayEnd);
-            case ':': return Mark(TokenKind.Colon);
-            case ',': return Mark(TokenKind.Comma);
+            case '{': return TakePunctuation(TokenKind.ObjectBegin);
+            case '}': return TakePunctuation(TokenKind.ObjectEnd);
+            case '[': return TakePunctuation(TokenKind.ArrayBegin);
+            case ']': return TakePunctuation(TokenKind.ArrayEnd);
+            case ':': return TakePunctuation(TokenKind.Colon);
+            case ',': return TakePunctuation(TokenKind.Comma);
             case '"': return NextString();
             case '-' or (>= '0' and <= '9'):
                 return !options.DecodeInvalidNumbers && IsInvalidNumber() ? Fail("invalid number") : NextNumber();
@@ -181,7 +181,7 @@ internal sealed unsafe class JsonDecoder(LuaMachine machine, JsonOptions options
         }
     }
 
-    private TokenKind Mark(TokenKind kind)
+    private TokenKind TakePunctuation(TokenKind kind)
     {
         _position++;
         return kind;

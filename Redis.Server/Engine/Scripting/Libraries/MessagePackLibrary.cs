@@ -315,7 +315,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         lua.Push(Take(data, ref position, length));
     }
 
-    private static void Descend(LuaThread lua, int depth)
+    private static void BeginNestedTable(LuaThread lua, int depth)
     {
         if (depth > 1000 || !lua.TryReserve(4))
             throw new LuaErrorException("Bad data format in input.");
@@ -324,7 +324,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private static void PushArray(LuaThread lua, ReadOnlySpan<byte> data, ref int position, long count, int depth)
     {
-        Descend(lua, depth);
+        BeginNestedTable(lua, depth);
         for (long i = 1; i <= count; i++)
         {
             PushNext(lua, data, ref position, depth + 1);
@@ -334,7 +334,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private static void PushMap(LuaThread lua, ReadOnlySpan<byte> data, ref int position, long count, int depth)
     {
-        Descend(lua, depth);
+        BeginNestedTable(lua, depth);
         for (long i = 0; i < count; i++)
         {
             PushNext(lua, data, ref position, depth + 1);

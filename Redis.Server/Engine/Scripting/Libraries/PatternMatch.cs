@@ -120,7 +120,7 @@ internal ref struct PatternMatch
 
             if (char.IsAsciiDigit((char)next))
             {
-                s = MatchBack(s, next);
+                s = MatchBackReference(s, next);
                 if (s < 0)
                     return -1;
                 p += 2;
@@ -259,7 +259,7 @@ internal ref struct PatternMatch
     }
 
     /// <summary>Matches a back reference, %1 to %9.</summary>
-    private readonly int MatchBack(int s, byte digit)
+    private readonly int MatchBackReference(int s, byte digit)
     {
         int index = digit - '1';
         if (index < 0 || index >= Count || _captures[index].Length == Unfinished)

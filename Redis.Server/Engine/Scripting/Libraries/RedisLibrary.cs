@@ -97,7 +97,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         try
         {
             if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= GroupVersion.AgreedLocalReplies)
-                RunWithAgreedReply(command, args);
+                RunWithLeaderReply(command, args);
             else if (command.Handler is not null)
                 context.Run(command, args);
             else if (KeylessCommands.Has(command))
@@ -132,7 +132,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>
     /// Runs an ordinary command whose reply differs between nodes. The script gets the leader's reply.
     /// </summary>
-    private void RunWithAgreedReply(Command command, CommandArgs args)
+    private void RunWithLeaderReply(Command command, CommandArgs args)
     {
         using RespWriter localReply = new() { Version = Version };
         context.Reply = localReply;

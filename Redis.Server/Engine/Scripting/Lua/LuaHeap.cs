@@ -142,7 +142,7 @@ internal sealed unsafe class LuaHeap : IDisposable
             return New(state, kind: oldSize, newSize);
         state->Used += (long)newSize - (long)oldSize;
         if (newSize > 0)
-            return Grow(block, newSize);
+            return Reallocate(block, newSize);
         if (FromState(state)._objects?.TryRelease(block) != true)
             NativeMemory.Free((void*)block);
         return 0;
@@ -155,13 +155,13 @@ internal sealed unsafe class LuaHeap : IDisposable
         if (size == 0 || !TryCharge(state, kind, size))
             return 0;
         bool isObject = kind is Table or Function or Thread && FromState(state)._objects is { IsActive: true };
-        nint address = isObject ? FromState(state)._objects!.Allocate((long)size) : Grow(0, size);
+        nint address = isObject ? FromState(state)._objects!.Allocate((long)size) : Reallocate(0, size);
         if (address != 0)
             state->Used += (long)size;
         return address;
     }
 
-    private static nint Grow(nint block, nuint size)
+    private static nint Reallocate(nint block, nuint size)
     {
         try
         {

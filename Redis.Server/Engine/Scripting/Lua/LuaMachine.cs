@@ -59,7 +59,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private readonly Func<bool> _pause;
     private LuaThread _script;
     // The Lua thread in which the count hook last ran.
-    private nint _current;
+    private nint _hookThread;
     private long _instructionsLeft;
     private long _instructionLimit;
     private long _memoryLimit;
@@ -122,7 +122,7 @@ internal sealed unsafe class LuaMachine : IDisposable
                 return false;
             // Bytes are pending only if the pause is inside an allocation. Lua has then just collected garbage.
             if (_heap.PendingBytes == 0)
-                _ = LuaApi.lua_gc(_current, LuaApi.CollectAll);
+                _ = LuaApi.lua_gc(_hookThread, LuaApi.CollectAll);
             return ScriptMemory > _memoryLimit;
         }
     }
@@ -401,7 +401,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private static void OnCount(nint state, nint activation)
     {
         LuaMachine machine = FromState(state);
-        machine._current = state;
+        machine._hookThread = state;
         machine._instructionsLeft -= HookInterval;
         if (machine._instructionsLeft > 0 && !machine._isStopping && machine.InvokeCallback(machine._shouldContinue))
             return;

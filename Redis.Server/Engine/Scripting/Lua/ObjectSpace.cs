@@ -57,7 +57,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         for (int i = 0; i < Windows; i++)
         {
             int candidate = (_current + i) % Windows;
-            if (_windows[candidate].Living > 0)
+            if (_windows[candidate].LiveObjects > 0)
                 continue;
             _current = candidate;
             _windows[candidate].Next = 0;
@@ -92,7 +92,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         }
 
         window.Chunks[chunk]++;
-        window.Living++;
+        window.LiveObjects++;
         window.Next += size;
         return at;
     }
@@ -106,7 +106,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         int number = (int)(offset / WindowSize);
         Window window = _windows[number];
         int chunk = (int)(offset % WindowSize / ChunkSize);
-        window.Living--;
+        window.LiveObjects--;
         // Return an empty chunk's memory, unless the current script still allocates from that chunk. Chunk 0 is kept,
         // because every script starts there.
         bool isFilled = number != _current || (chunk + 1) * ChunkSize <= window.Next;
@@ -152,7 +152,7 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         public long Next { get; set; }
 
         /// <summary>The number of live objects in the window.</summary>
-        public int Living { get; set; }
+        public int LiveObjects { get; set; }
 
         /// <summary>The number of live objects in each chunk that has been used.</summary>
         public List<int> Chunks { get; } = [];

@@ -77,11 +77,11 @@ internal ref struct GeoQuery
         out GeoQuery query)
     {
         query = new GeoQuery(context, args, kind, source);
-        return query.TryReadFixed(out int next) && query.TryReadOptions(next) && query.Check();
+        return query.TryReadPositional(out int next) && query.TryReadOptions(next) && query.Check();
     }
 
     /// <summary>Parses the positional arguments. <paramref name="next"/> is the index of the first option.</summary>
-    private bool TryReadFixed(out int next)
+    private bool TryReadPositional(out int next)
     {
         switch (_kind)
         {

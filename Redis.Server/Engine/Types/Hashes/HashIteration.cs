@@ -54,10 +54,10 @@ internal static class HashIteration
     /// <summary>
     /// Parses "count [WITHVALUES]", or ZRANDMEMBER's "count [WITHSCORES]". Returns false after replying with an error.
     /// </summary>
-    public static bool TryParseCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> with, out long count,
-        out bool isWith)
+    public static bool TryParseCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> withKeyword, out long count,
+        out bool hasKeyword)
     {
-        isWith = args.Count == 4 && args.Is(3, with);
+        hasKeyword = args.Count == 4 && args.Is(3, withKeyword);
         if (!context.TryInteger(args[2], out count))
             return false;
         if (count == long.MinValue)
@@ -66,12 +66,12 @@ internal static class HashIteration
                 "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"u8);
             return false;
         }
-        if (args.Count > 4 || (args.Count == 4 && !isWith))
+        if (args.Count > 4 || (args.Count == 4 && !hasKeyword))
         {
             context.Reply.Error(Errors.Syntax);
             return false;
         }
-        if (isWith && count is < -long.MaxValue / 2 or > long.MaxValue / 2)
+        if (hasKeyword && count is < -long.MaxValue / 2 or > long.MaxValue / 2)
         {
             context.Reply.Error(Errors.OutOfRange);
             return false;

@@ -9,7 +9,7 @@ namespace Redis.Server.Engine;
 internal struct MemberPack
 {
     // Members up to this length are moved through a stack buffer.
-    private const int ShortMember = 64;
+    private const int MaxStackMemberLength = 64;
 
     private ListPack _pack;
 
@@ -63,8 +63,8 @@ internal struct MemberPack
         {
             // Copy the member first, because its bytes lie in the listpack that Replace modifies.
             PackedElement moved = _pack[last];
-            Span<byte> text = moved.Text.Length <= ShortMember
-                ? stackalloc byte[ShortMember] : new byte[moved.Text.Length];
+            Span<byte> text = moved.Text.Length <= MaxStackMemberLength
+                ? stackalloc byte[MaxStackMemberLength] : new byte[moved.Text.Length];
             moved.Text.CopyTo(text);
             _pack.Replace(position, moved.IsInteger
                 ? new PackedElement(moved.Integer) : PackedElement.FromBytes(text[..moved.Text.Length]));

@@ -160,7 +160,7 @@ internal static class SetAlgebra
                 Comparer<SetValue?>.Create((a, b) => (b?.Count ?? 0).CompareTo(a?.Count ?? 0)));
             for (int index = 0; index < first.Count; index++)
             {
-                if (!IsInAny(sets, first[index]))
+                if (!IsInAnyOther(sets, first[index]))
                     result.Add(first[index], options);
             }
             return result;
@@ -176,7 +176,7 @@ internal static class SetAlgebra
     }
 
     /// <summary>Whether any set other than the first contains the member.</summary>
-    private static bool IsInAny(SetValue?[] sets, PackedElement member)
+    private static bool IsInAnyOther(SetValue?[] sets, PackedElement member)
     {
         for (int other = 1; other < sets.Length; other++)
         {

@@ -50,7 +50,7 @@ internal static class BlockingSortedSetCommands
             return;
         for (int i = 1; i < args.Count - 1; i++)
         {
-            if (context.Waiting.MayTake(args[i]) && SortedSetPops.TryPopTriple(context, args[i], isMax))
+            if (context.Waiting.MayTake(args[i]) && SortedSetPops.TryPopOneWithKey(context, args[i], isMax))
                 return;
         }
 

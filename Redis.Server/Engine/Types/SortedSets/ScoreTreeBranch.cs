@@ -11,7 +11,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
 
     private readonly ScoreTreeNode[] _children = new ScoreTreeNode[MaxChildren];
     private readonly int[] _sizes = new int[MaxChildren];
-    private readonly ScoreEntry[] _lowest = new ScoreEntry[MaxChildren];
+    private readonly ScoreEntry[] _lowerBounds = new ScoreEntry[MaxChildren];
     private int _size;
 
     public ScoreTreeBranch(ScoreTreeNode left, ScoreTreeNode right)
@@ -30,8 +30,8 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
 
     public override ScoreEntry Lowest
     {
-        get => _lowest[0];
-        set => _lowest[0] = value;
+        get => _lowerBounds[0];
+        set => _lowerBounds[0] = value;
     }
 
     protected override int Capacity => MaxChildren;
@@ -98,7 +98,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         TransferSize(other, SizeOf(Count - count, count));
         MoveToRight(_children, Count, other._children, other.Count, count);
         MoveToRight(_sizes, Count, other._sizes, other.Count, count);
-        MoveToRight(_lowest, Count, other._lowest, other.Count, count);
+        MoveToRight(_lowerBounds, Count, other._lowerBounds, other.Count, count);
         Count -= count;
         other.Count += count;
     }
@@ -109,7 +109,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         TransferSize(other, -other.SizeOf(0, count));
         MoveFromRight(_children, Count, other._children, other.Count, count);
         MoveFromRight(_sizes, Count, other._sizes, other.Count, count);
-        MoveFromRight(_lowest, Count, other._lowest, other.Count, count);
+        MoveFromRight(_lowerBounds, Count, other._lowerBounds, other.Count, count);
         Count += count;
         other.Count -= count;
     }
@@ -149,7 +149,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         while (low < high)
         {
             int middle = (low + high + 1) >> 1;
-            ref readonly ScoreEntry entry = ref _lowest[middle];
+            ref readonly ScoreEntry entry = ref _lowerBounds[middle];
             if (bound.IsAbove(entry.Score, entry.Member))
                 low = middle;
             else
@@ -162,7 +162,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     {
         InsertAt(_children, Count, index, child);
         InsertAt(_sizes, Count, index, child.Size);
-        InsertAt(_lowest, Count, index, lowest);
+        InsertAt(_lowerBounds, Count, index, lowest);
         Count++;
         _size += child.Size;
     }
@@ -172,18 +172,18 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     {
         int right = left + 1;
         // Pass the separator key down, because the right child needs it when its first child moves.
-        _children[right].Lowest = _lowest[right];
+        _children[right].Lowest = _lowerBounds[right];
         if (_children[left].Balance(_children[right]))
         {
             _sizes[left] += _sizes[right];
             RemoveAt(_children, Count, right, 1);
             RemoveAt(_sizes, Count, right, 1);
-            RemoveAt(_lowest, Count, right, 1);
+            RemoveAt(_lowerBounds, Count, right, 1);
             Count--;
             return;
         }
         _sizes[left] = _children[left].Size;
         _sizes[right] = _children[right].Size;
-        _lowest[right] = _children[right].Lowest;
+        _lowerBounds[right] = _children[right].Lowest;
     }
 }

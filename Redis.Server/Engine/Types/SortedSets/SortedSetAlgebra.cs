@@ -141,7 +141,7 @@ internal static class SortedSetAlgebra
         for (SortedSetSourceCursor cursor = sources[0].Walk(); cursor.MoveNext();)
         {
             ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
-            if (!isLookup || !IsInAny(sources, member))
+            if (!isLookup || !IsInLaterInput(sources, member))
                 result.Set(member, cursor.Score);
         }
         for (int other = 1; !isLookup && other < sources.Length && result.Count > 0; other++)
@@ -153,7 +153,7 @@ internal static class SortedSetAlgebra
     }
 
     /// <summary>Whether any input after the first contains the member.</summary>
-    private static bool IsInAny(SortedSetSource[] sources, ReadOnlySpan<byte> member)
+    private static bool IsInLaterInput(SortedSetSource[] sources, ReadOnlySpan<byte> member)
     {
         for (int other = 1; other < sources.Length; other++)
         {

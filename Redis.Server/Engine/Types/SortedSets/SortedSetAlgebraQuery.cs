@@ -73,7 +73,7 @@ internal sealed class SortedSetAlgebraQuery
         int index = at + 1 + (int)keys;
         while (index < args.Count)
         {
-            if (!query.TryOption(context, args, ref index, form, isDifference))
+            if (!query.TryParseOption(context, args, ref index, form, isDifference))
                 return null;
         }
         return query;
@@ -96,14 +96,14 @@ internal sealed class SortedSetAlgebraQuery
         return true;
     }
 
-    private bool TryOption(CommandContext context, CommandArgs args, ref int index, AlgebraForm form, bool isDifference)
+    private bool TryParseOption(CommandContext context, CommandArgs args, ref int index, AlgebraForm form, bool isDifference)
     {
         int left = args.Count - index;
         bool allowsWeights = !isDifference && form != AlgebraForm.Count;
         if (allowsWeights && left > Sources.Length && args.Is(index, "weights"u8))
-            return TryWeights(context, args, ref index);
+            return TryParseWeights(context, args, ref index);
         if (allowsWeights && left > 1 && args.Is(index, "aggregate"u8))
-            return TryAggregate(context, args, ref index);
+            return TryParseAggregate(context, args, ref index);
         if (form == AlgebraForm.Reply && args.Is(index, "withscores"u8))
         {
             HasScores = true;
@@ -122,7 +122,7 @@ internal sealed class SortedSetAlgebraQuery
         return false;
     }
 
-    private bool TryWeights(CommandContext context, CommandArgs args, ref int index)
+    private bool TryParseWeights(CommandContext context, CommandArgs args, ref int index)
     {
         index++;
         for (int source = 0; source < Sources.Length; source++, index++)
@@ -137,7 +137,7 @@ internal sealed class SortedSetAlgebraQuery
         return true;
     }
 
-    private bool TryAggregate(CommandContext context, CommandArgs args, ref int index)
+    private bool TryParseAggregate(CommandContext context, CommandArgs args, ref int index)
     {
         if (args.Is(index + 1, "sum"u8))
         {

@@ -142,7 +142,7 @@ internal static class SortedSetCommands
 
     private static void ReplyRank(CommandContext context, CommandArgs args, bool isReverse)
     {
-        if (!TryWithScore(context, args, isReverse, out bool hasScore))
+        if (!TryParseWithScore(context, args, isReverse, out bool hasScore))
             return;
         if (!context.TryRead(args[1], out SortedSetValue? set))
             return;
@@ -166,7 +166,7 @@ internal static class SortedSetCommands
     /// Parses the WITHSCORE option of ZRANK and ZREVRANK, which Redis 7.0 lacks. Returns false after replying with an
     /// error.
     /// </summary>
-    private static bool TryWithScore(CommandContext context, CommandArgs args, bool isReverse, out bool hasScore)
+    private static bool TryParseWithScore(CommandContext context, CommandArgs args, bool isReverse, out bool hasScore)
     {
         hasScore = args.Count == 4 && args.Is(3, "withscore"u8);
         if (args.Count > 3 && context.Reply.UsesRedis70Format)

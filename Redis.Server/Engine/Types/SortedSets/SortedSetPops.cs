@@ -73,7 +73,7 @@ internal static class SortedSetPops
     /// BZPOPMIN: pops one member and replies with the key, member and score. Returns false without replying if the set
     /// does not exist, and true after an error reply.
     /// </summary>
-    public static bool TryPopTriple(CommandContext context, ReadOnlySpan<byte> key, bool isMax)
+    public static bool TryPopOneWithKey(CommandContext context, ReadOnlySpan<byte> key, bool isMax)
     {
         if (!context.TryWrite(key, out SortedSetValue? set))
             return true;

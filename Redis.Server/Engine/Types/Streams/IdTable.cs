@@ -80,7 +80,7 @@ internal sealed class IdTable<T>
     /// </summary>
     public IdPosition Seek(StreamId id)
     {
-        int page = LastPageFrom(id);
+        int page = FindPage(id);
         int index = page < _first ? 0 : _pages[page].Find(id);
         return page < _first ? First
             : index < _pages[page].Count ? new IdPosition(page, index) : new IdPosition(page + 1, 0);
@@ -114,11 +114,11 @@ internal sealed class IdTable<T>
     /// <summary>Adds a value. Returns false if the id already exists.</summary>
     public bool TryAdd(StreamId id, in T value)
     {
-        int page = LastPageFrom(id);
+        int page = FindPage(id);
         if (page < _first)
         {
             if (_end == _first)
-                InsertPage(_first, new Page(MinPageCapacity) { Edition = Generation });
+                InsertPage(_first, new Page(MinPageCapacity) { CreatedInGeneration = Generation });
             page = _first;
         }
 
@@ -151,7 +151,7 @@ internal sealed class IdTable<T>
     /// <summary>
     /// Returns the index of the last page that starts at or before the id, or <c>_first - 1</c> if there is none.
     /// </summary>
-    private int LastPageFrom(StreamId id)
+    private int FindPage(StreamId id)
     {
         if (_end > _first && _pages[_end - 1].IdAt(0) <= id)
             return _end - 1; // fast path: most ids are in the last page
@@ -178,12 +178,12 @@ internal sealed class IdTable<T>
         int count = _pages[page].Count;
         if (page == _end - 1 && index == count)
         {
-            InsertPage(_end, new Page(PageSize) { Edition = Generation });
+            InsertPage(_end, new Page(PageSize) { CreatedInGeneration = Generation });
             return (_end - 1, 0);
         }
 
         Page left = GetWritablePage(page);
-        Page right = new(PageSize) { Edition = Generation };
+        Page right = new(PageSize) { CreatedInGeneration = Generation };
         left.MoveTo(right, count / 2);
         InsertPage(page + 1, right);
         return index > count / 2 ? (page + 1, index - count / 2) : (page, index);
@@ -209,7 +209,7 @@ internal sealed class IdTable<T>
     private Page GetWritablePage(int page)
     {
         ref Page found = ref _pages[page];
-        if (found.Edition != Generation)
+        if (found.CreatedInGeneration != Generation)
             found = found.Copy(Generation);
         return found;
     }
@@ -259,7 +259,7 @@ internal sealed class IdTable<T>
         /// <summary>
         /// The table's generation when this page was created. A page of an older generation may be shared.
         /// </summary>
-        public int Edition { get; init; }
+        public int CreatedInGeneration { get; init; }
 
         /// <summary>Whether the page must be split: it has no space at the end and is more than half full.</summary>
         public bool IsFull => _first + Count == PageSize && Count > PageSize / 2;
@@ -301,7 +301,7 @@ internal sealed class IdTable<T>
         public void Insert(int index, StreamId id, in T value)
         {
             if (_first + Count == _ids.Length)
-                Restart(Count > _ids.Length / 2 ? Math.Min(_ids.Length * 2, PageSize) : _ids.Length);
+                CompactAndGrow(Count > _ids.Length / 2 ? Math.Min(_ids.Length * 2, PageSize) : _ids.Length);
             Count++;
             if (index < Count - 1)
             {
@@ -333,7 +333,7 @@ internal sealed class IdTable<T>
         public void Append(Page other)
         {
             if (_first + Count + other.Count > _ids.Length)
-                Restart(PageSize);
+                CompactAndGrow(PageSize);
             int count = Count;
             Count += other.Count;
             other.Ids.CopyTo(Ids[count..]);
@@ -352,7 +352,7 @@ internal sealed class IdTable<T>
 
         public Page Copy(int generation)
         {
-            Page copy = new(_ids.Length) { Edition = generation };
+            Page copy = new(_ids.Length) { CreatedInGeneration = generation };
             copy.Append(this);
             return copy;
         }
@@ -361,7 +361,7 @@ internal sealed class IdTable<T>
         /// Moves the entries to the start of the arrays, and grows the arrays to <paramref name="capacity"/> if they
         /// are smaller.
         /// </summary>
-        private void Restart(int capacity)
+        private void CompactAndGrow(int capacity)
         {
             bool grows = capacity > _ids.Length;
             StreamId[] ids = grows ? new StreamId[capacity] : _ids;

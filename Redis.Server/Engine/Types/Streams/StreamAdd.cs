@@ -89,7 +89,7 @@ internal static class StreamAdd
         }
 
         StreamId id = addition.Id;
-        if (!TryComplete(ref id, addition.Given, last, context.Now))
+        if (!TryCompleteId(ref id, addition.Given, last, context.Now))
         {
             context.Reply.Error("ERR The ID specified in XADD is equal or smaller than the target stream top item"u8);
             return;
@@ -159,7 +159,7 @@ internal static class StreamAdd
     /// Generates the parts of the id that the client left out. Returns false if the id is not greater than the stream's
     /// last id.
     /// </summary>
-    private static bool TryComplete(ref StreamId id, Given given, StreamId last, long now)
+    private static bool TryCompleteId(ref StreamId id, Given given, StreamId last, long now)
     {
         if (given == Given.Nothing && (ulong)now > last.Milliseconds)
             id = new StreamId((ulong)now, 0);

@@ -13,36 +13,36 @@ internal ref struct StreamCursor
     private readonly StreamId _from;
     private readonly StreamId _to;
     private readonly bool _isReverse;
-    private readonly int _offsetBefore; // the offset of the bookmark to resume after; 0 if there is none
-    private IdPosition _place;
+    private readonly int _bookmarkOffset; // the offset of the bookmark to resume after; 0 if there is none
+    private IdPosition _nodePosition;
     private bool _isLoaded;
 
     // The current node: its id, its listpack, and the positions of the first master field and of the 0 that ends the
     // master entry.
-    private StreamId _master;
+    private StreamId _nodeId;
     private ListPack _pack;
-    private int _masterFields;
-    private int _firstName;
+    private int _masterFieldCount;
+    private int _firstMasterField;
     private int _masterEnd;
 
     // The current entry: the positions of its next element and of the next master field, and the fields remaining.
     private int _next;
-    private int _name;
+    private int _nextMasterField;
     private int _remainingFields;
     private bool _hasSameFields;
 
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse)
         : this(nodes, from, to, isReverse, nodes.SeekBack(isReverse ? to : from))
     {
-        if (!isReverse && nodes.IsNone(_place))
-            _place = nodes.First;
+        if (!isReverse && nodes.IsNone(_nodePosition))
+            _nodePosition = nodes.First;
     }
 
     /// <summary>
     /// Creates a forward cursor that resumes after a saved position (a bookmark), which must still be valid.
     /// </summary>
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamBookmark before)
-        : this(nodes, from, StreamId.Max, isReverse: false, before.NodePosition) => _offsetBefore = before.Offset;
+        : this(nodes, from, StreamId.Max, isReverse: false, before.NodePosition) => _bookmarkOffset = before.Offset;
 
     private StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse, IdPosition place)
     {
@@ -50,7 +50,7 @@ internal ref struct StreamCursor
         _from = from;
         _to = to;
         _isReverse = isReverse;
-        _place = place;
+        _nodePosition = place;
     }
 
     /// <summary>The entry's id.</summary>
@@ -66,7 +66,7 @@ internal ref struct StreamCursor
     public PackedElement Value { get; private set; }
 
     /// <summary>The position of the current entry's node.</summary>
-    public readonly IdPosition Node => _place;
+    public readonly IdPosition Node => _nodePosition;
 
     /// <summary>The position of the current entry's first element, its flags, in the node's listpack.</summary>
     public int Position { get; private set; }
@@ -78,7 +78,7 @@ internal ref struct StreamCursor
     public StreamBookmark Bookmark(long removedNodeCount)
     {
         SkipFields();
-        return new StreamBookmark(Id, _master, _place, _next - _masterEnd, removedNodeCount);
+        return new StreamBookmark(Id, _nodeId, _nodePosition, _next - _masterEnd, removedNodeCount);
     }
 
     /// <summary>Advances to the next entry that is not deleted. Returns false at the end.</summary>
@@ -110,8 +110,8 @@ internal ref struct StreamCursor
         _remainingFields--;
         if (_hasSameFields)
         {
-            Field = _pack[_name];
-            _name = _pack.Next(_name);
+            Field = _pack[_nextMasterField];
+            _nextMasterField = _pack.Next(_nextMasterField);
         }
         else
         {
@@ -165,22 +165,22 @@ internal ref struct StreamCursor
     {
         bool isFirst = !_isLoaded;
         if (!isFirst)
-            _place = _isReverse ? _nodes.Previous(_place) : _nodes.Next(_place);
-        if (_nodes.IsNone(_place))
+            _nodePosition = _isReverse ? _nodes.Previous(_nodePosition) : _nodes.Next(_nodePosition);
+        if (_nodes.IsNone(_nodePosition))
             return false;
         _isLoaded = true;
-        _master = _nodes.IdAt(_place);
-        _pack = _nodes.ValueAt(_place).Pack;
+        _nodeId = _nodes.IdAt(_nodePosition);
+        _pack = _nodes.ValueAt(_nodePosition).Pack;
         int position = _pack.Next(_pack.Next(_pack.First)); // skip the live and deleted counts
-        _masterFields = (int)_pack.IntegerAt(position);
-        _firstName = position = _pack.Next(position);
-        for (int left = _masterFields; left > 0; left--)
+        _masterFieldCount = (int)_pack.IntegerAt(position);
+        _firstMasterField = position = _pack.Next(position);
+        for (int left = _masterFieldCount; left > 0; left--)
             position = _pack.Next(position);
         _masterEnd = position;
         Position = ListPack.None;
-        if (isFirst && _offsetBefore > 0)
-            Position = _next = _masterEnd + _offsetBefore;
-        else if (isFirst && !_isReverse && _master < _from)
+        if (isFirst && _bookmarkOffset > 0)
+            Position = _next = _masterEnd + _bookmarkOffset;
+        else if (isFirst && !_isReverse && _nodeId < _from)
             SeekFromNodeEnd();
         return true;
     }
@@ -192,9 +192,9 @@ internal ref struct StreamCursor
     private void SeekFromNodeEnd()
     {
         ReadEntry(PreviousEntryPosition());
-        bool isNearEnd = Id < _from || (Id.Milliseconds != _master.Milliseconds
-            ? _from.Milliseconds - _master.Milliseconds > (Id.Milliseconds - _master.Milliseconds) / 2
-            : _from.Sequence - _master.Sequence > (Id.Sequence - _master.Sequence) / 2);
+        bool isNearEnd = Id < _from || (Id.Milliseconds != _nodeId.Milliseconds
+            ? _from.Milliseconds - _nodeId.Milliseconds > (Id.Milliseconds - _nodeId.Milliseconds) / 2
+            : _from.Sequence - _nodeId.Sequence > (Id.Sequence - _nodeId.Sequence) / 2);
         while (isNearEnd && Id >= _from)
         {
             int before = PreviousEntryPosition();
@@ -213,17 +213,17 @@ internal ref struct StreamCursor
         Position = position;
         long flags = _pack.IntegerAt(position);
         position = _pack.Next(position);
-        Id = _nodes.ValueAt(_place).IdAt(position, _master);
+        Id = _nodes.ValueAt(_nodePosition).IdAt(position, _nodeId);
         position = _pack.Next(_pack.Next(position)); // skip the two halves of the id
         _hasSameFields = (flags & StreamNode.SameFields) != 0;
-        FieldCount = _masterFields;
+        FieldCount = _masterFieldCount;
         if (!_hasSameFields)
         {
             FieldCount = (int)_pack.IntegerAt(position);
             position = _pack.Next(position);
         }
 
-        _name = _firstName;
+        _nextMasterField = _firstMasterField;
         _next = position;
         _remainingFields = FieldCount;
         return (flags & StreamNode.Deleted) == 0;

@@ -26,7 +26,7 @@ internal sealed class StreamGroup : INamed
     private long _lastReleaseSequence;
 
     // An index of the pending entries by delivery time, built on first use.
-    private DeliveryOrder? _order;
+    private DeliveryOrder? _deliveryOrder;
 
     public StreamGroup(ReadOnlySpan<byte> name, MemoryCounter memory)
     {
@@ -78,7 +78,7 @@ internal sealed class StreamGroup : INamed
     /// <summary>
     /// The pending entries in claim order: first the released ones, then the delivered ones, oldest first.
     /// </summary>
-    public IEnumerable<StreamId> InClaimOrder => (_order ??= MakeOrder()).Ids;
+    public IEnumerable<StreamId> InClaimOrder => (_deliveryOrder ??= MakeOrder()).Ids;
 
     /// <summary>The lowest pending id. There must be a pending entry.</summary>
     public StreamId FirstPendingId => _pending.IdAt(_pending.First);
@@ -152,7 +152,7 @@ internal sealed class StreamGroup : INamed
             _memory.Bytes -= consumer.MemoryBytes;
         }
 
-        _order?.Release();
+        _deliveryOrder?.Release();
         _pending.Release();
         _memory.Bytes -= MemoryBytes;
     }
@@ -244,7 +244,7 @@ internal sealed class StreamGroup : INamed
     /// <summary>Records a delivery and returns the consumer number of the entry's previous owner, or NoOwner.</summary>
     private int Store(StreamId id, Delivery delivery)
     {
-        _order?.Add(delivery.Time, id);
+        _deliveryOrder?.Add(delivery.Time, id);
         if (_pending.TryAdd(id, delivery))
             return NoOwner;
         _pending.TryFind(id, out IdPosition place);
@@ -252,7 +252,7 @@ internal sealed class StreamGroup : INamed
         Delivery before = found;
         found = delivery;
         if (before.Time != delivery.Time)
-            _order?.Remove(before.Time, id);
+            _deliveryOrder?.Remove(before.Time, id);
         if (before.Consumer != delivery.Consumer || before.Consumer == NoOwner)
             RemoveFromConsumer(before.Consumer, id);
         return before.Consumer;
@@ -269,7 +269,7 @@ internal sealed class StreamGroup : INamed
 
     private void RemoveAt(IdPosition place)
     {
-        _order?.Remove(_pending.ValueAt(place).Time, _pending.IdAt(place));
+        _deliveryOrder?.Remove(_pending.ValueAt(place).Time, _pending.IdAt(place));
         _pending.RemoveAt(place);
     }
 

@@ -54,7 +54,7 @@ internal static class StreamInfoCommands
             context.Reply.Text("name"u8, group.Name);
             context.Reply.Number("consumers"u8, group.Consumers.Count);
             context.Reply.Number("pending"u8, group.PendingCount);
-            Progress(context, stream, group);
+            WriteProgress(context, stream, group);
         }
     }
 
@@ -86,21 +86,21 @@ internal static class StreamInfoCommands
         reply.Number("entries-added"u8, stream.EntriesAdded);
         reply.Id("recorded-first-entry-id"u8, stream.FirstId);
         if (includesNewFields)
-            Producers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()), context.LeaderClockNow);
+            WriteProducers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()), context.LeaderClockNow);
         if (isFull)
         {
             // COUNT 0 means all, and a negative COUNT means the default.
-            Contents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, includesNewFields);
+            WriteContents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, includesNewFields);
             return;
         }
 
         reply.Number("groups"u8, stream.Groups.Count);
-        Entry(reply, "first-entry"u8, stream.Range(StreamId.Min, StreamId.Max));
-        Entry(reply, "last-entry"u8, stream.ReverseRange(StreamId.Min, StreamId.Max));
+        WriteFirstEntry(reply, "first-entry"u8, stream.Range(StreamId.Min, StreamId.Max));
+        WriteFirstEntry(reply, "last-entry"u8, stream.ReverseRange(StreamId.Min, StreamId.Max));
     }
 
     /// <summary>Writes the settings and counters of idempotent producers.</summary>
-    private static void Producers(RespWriter reply, StreamProducers producers, long now)
+    private static void WriteProducers(RespWriter reply, StreamProducers producers, long now)
     {
         (int producerCount, int ids) = producers.CountAt(now);
         reply.Number("idmp-duration"u8, producers.Duration);
@@ -115,7 +115,7 @@ internal static class StreamInfoCommands
     /// Writes the entries, groups and consumers of XINFO STREAM FULL, with at most <paramref name="maxCount"/> items in
     /// each list of entries.
     /// </summary>
-    private static void Contents(CommandContext context, StreamValue stream, long maxCount, bool includesNewFields)
+    private static void WriteContents(CommandContext context, StreamValue stream, long maxCount, bool includesNewFields)
     {
         RespWriter reply = context.Reply;
         reply.BulkString("entries"u8);
@@ -126,11 +126,11 @@ internal static class StreamInfoCommands
         {
             reply.MapHeader(includesNewFields ? 8 : 7);
             reply.Text("name"u8, group.Name);
-            Progress(context, stream, group);
+            WriteProgress(context, stream, group);
             reply.Number("pel-count"u8, group.PendingCount);
             if (includesNewFields)
                 reply.Number("nacked-count"u8, group.ReleasedCount);
-            Pending(reply, group.Pending(StreamId.Min, StreamId.Max), maxCount, showsConsumer: true);
+            WritePending(reply, group.Pending(StreamId.Min, StreamId.Max), maxCount, showsConsumer: true);
             reply.BulkString("consumers"u8);
             reply.ArrayHeader(group.Consumers.Count);
             foreach (StreamConsumer consumer in group.Consumers)
@@ -140,13 +140,13 @@ internal static class StreamInfoCommands
                 reply.Number("seen-time"u8, consumer.SeenTime);
                 reply.Number("active-time"u8, consumer.ActiveTime);
                 reply.Number("pel-count"u8, consumer.PendingCount);
-                Pending(reply, group.PendingOf(consumer, StreamId.Min, StreamId.Max), maxCount, showsConsumer: false);
+                WritePending(reply, group.PendingOf(consumer, StreamId.Min, StreamId.Max), maxCount, showsConsumer: false);
             }
         }
     }
 
     /// <summary>Writes a group's last delivered id, read count and lag.</summary>
-    private static void Progress(CommandContext context, StreamValue stream, StreamGroup group)
+    private static void WriteProgress(CommandContext context, StreamValue stream, StreamGroup group)
     {
         RespWriter reply = context.Reply;
         reply.Id("last-delivered-id"u8, group.LastDeliveredId);
@@ -154,7 +154,7 @@ internal static class StreamInfoCommands
         reply.Count("lag"u8, stream.LagOf(group, context.Version));
     }
 
-    private static void Pending(RespWriter reply, StreamGroup.PendingCursor at, long maxCount, bool showsConsumer)
+    private static void WritePending(RespWriter reply, StreamGroup.PendingCursor at, long maxCount, bool showsConsumer)
     {
         reply.BulkString("pending"u8);
         int headerOffset = reply.BeginDeferred();
@@ -183,7 +183,7 @@ internal static class StreamInfoCommands
         return found is not null;
     }
 
-    private static void Entry(RespWriter reply, ReadOnlySpan<byte> name, StreamCursor at)
+    private static void WriteFirstEntry(RespWriter reply, ReadOnlySpan<byte> name, StreamCursor at)
     {
         reply.BulkString(name);
         if (at.MoveNext())

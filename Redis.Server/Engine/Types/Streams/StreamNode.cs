@@ -49,7 +49,7 @@ internal struct StreamNode
     /// Creates a node by writing the master entry, with the field names of <paramref name="pairs"/>, into an empty
     /// listpack. The caller then appends the first entry.
     /// </summary>
-    public static StreamNode Begin(CommandArgs pairs, int generation, ListPack pack)
+    public static StreamNode CreateWithMasterEntry(CommandArgs pairs, int generation, ListPack pack)
     {
         int fields = pairs.Count / 2;
         int size = ListPack.SizeOf(fields) + 3 * ListPack.SizeOf(0);

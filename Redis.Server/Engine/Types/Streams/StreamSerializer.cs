@@ -61,7 +61,7 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     {
         ValueCommands.Delete(key, output);
         StreamId from = StreamId.Min;
-        StreamId[] placeholders = PendingWithoutEntry(stream);
+        StreamId[] placeholders = FindPendingWithoutEntry(stream);
         int added = 0;
         while (WriteEntries(key, stream, ref from, placeholders, ref added, output))
             yield return true;
@@ -118,7 +118,7 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     /// Finds the ids that are pending although their entries were trimmed or deleted. XCLAIM can make only an existing
     /// entry pending, so each of these ids is added as an empty placeholder entry, claimed, and deleted again.
     /// </summary>
-    private static StreamId[] PendingWithoutEntry(StreamValue stream)
+    private static StreamId[] FindPendingWithoutEntry(StreamValue stream)
     {
         SortedSet<StreamId> gone = [];
         // If the stream still has every entry that was ever added, there is nothing to find.
@@ -147,7 +147,7 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
             while (added < placeholders.Length && placeholders[added] < cursor.Id
                 && output.Length < ValueCommands.PieceBytes)
             {
-                WriteEmpty(key, placeholders[added++], output);
+                WritePlaceholder(key, placeholders[added++], output);
             }
 
             if (output.Length >= ValueCommands.PieceBytes)
@@ -170,12 +170,12 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
         }
 
         while (added < placeholders.Length && output.Length < ValueCommands.PieceBytes)
-            WriteEmpty(key, placeholders[added++], output);
+            WritePlaceholder(key, placeholders[added++], output);
 
         return added < placeholders.Length;
     }
 
-    private static void WriteEmpty(byte[] key, StreamId id, RespWriter output)
+    private static void WritePlaceholder(byte[] key, StreamId id, RespWriter output)
     {
         output.ArrayHeader(5);
         output.BulkString("XADD"u8);

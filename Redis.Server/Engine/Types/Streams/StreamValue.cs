@@ -382,7 +382,7 @@ internal sealed class StreamValue : RedisObject
             pack = _blocks.AllocateNode(pairs.TotalLength, _nodeBytes);
         }
 
-        StreamNode node = StreamNode.Begin(pairs, _nodes.Generation, pack);
+        StreamNode node = StreamNode.CreateWithMasterEntry(pairs, _nodes.Generation, pack);
         _nodeBytes += node.MemoryBytes;
         _nodes.TryAdd(id, node);
     }

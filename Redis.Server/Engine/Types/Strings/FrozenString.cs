@@ -16,15 +16,15 @@ internal sealed class FrozenString(byte[] bytes, int length)
     private const int PieceLength = 64 * 1024;
 
     // The original content of modified pieces, by piece number.
-    private readonly Dictionary<int, byte[]> _saved = [];
+    private readonly Dictionary<int, byte[]> _savedPieces = [];
 
     // The number of the first piece that the snapshot has not read.
-    private int _next;
+    private int _nextPiece;
 
     public int Length => length;
 
     /// <summary>Whether all pieces have been taken.</summary>
-    public bool IsFinished => (long)_next * PieceLength >= length;
+    public bool IsFinished => (long)_nextPiece * PieceLength >= length;
 
     /// <summary>Whether this view shares the given buffer.</summary>
     public bool SharesBuffer(Span<byte> buffer) => bytes.AsSpan() == buffer;
@@ -35,20 +35,20 @@ internal sealed class FrozenString(byte[] bytes, int length)
     public void Save(int start, int count)
     {
         int last = Math.Min(start + count, length) - 1;
-        for (int piece = Math.Max(start / PieceLength, _next); piece <= last / PieceLength; piece++)
+        for (int piece = Math.Max(start / PieceLength, _nextPiece); piece <= last / PieceLength; piece++)
         {
-            if (!_saved.ContainsKey(piece))
-                _saved.Add(piece, Piece(piece).ToArray());
+            if (!_savedPieces.ContainsKey(piece))
+                _savedPieces.Add(piece, Piece(piece).ToArray());
         }
     }
 
     /// <summary>Returns the next piece with its content from when the snapshot began.</summary>
     public ReadOnlySpan<byte> Take() =>
-        _saved.Remove(_next, out byte[]? saved) ? Advance(saved) : Advance(Piece(_next));
+        _savedPieces.Remove(_nextPiece, out byte[]? saved) ? Advance(saved) : Advance(Piece(_nextPiece));
 
     private ReadOnlySpan<byte> Advance(ReadOnlySpan<byte> piece)
     {
-        _next++;
+        _nextPiece++;
         return piece;
     }
 

@@ -110,10 +110,10 @@ internal static class IncrementCommand
     /// negative for a new key. An absolute expiry that has already passed deletes the key instead.
     /// </summary>
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, int entry, RedisValue value,
-        ReadOnlySpan<byte> eventName, in IncrementOptions options, long at)
+        ReadOnlySpan<byte> eventName, in IncrementOptions options, long expiresAt)
     {
         Keyspace keyspace = context.Keyspace;
-        if (options.IsAbsolute && at <= context.ExpiryCutoff)
+        if (options.IsAbsolute && expiresAt <= context.ExpiryCutoff)
         {
             if (keyspace.Remove(key))
                 keyspace.SignalModified(key, EventClass.Generic, "del"u8);
@@ -131,7 +131,7 @@ internal static class IncrementCommand
         }
         else if (options.HasExpiry && !(options.OnlyWithoutExpiry && keyspace.ExpiryOf(key) >= 0))
         {
-            keyspace.SetExpiry(key, at);
+            keyspace.SetExpiry(key, expiresAt);
             keyspace.Notify(EventClass.Generic, "expire"u8, key);
         }
     }

@@ -103,7 +103,7 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
 
         // Refuse if a slot is marked as migrating, is owned by two groups, or is assigned but owned by no group.
         if (ranges.Any(own => own.Any(range => range.Role != SlotRole.Stable)) || owned < slots.Sum(own => own.Length)
-            || groups.Exists(group => group.Topology?.Assigned > owned))
+            || groups.Exists(group => group.Topology?.AssignedSlotCount > owned))
         {
             throw new IOException(
                 "slots were migrating between groups at that time: choose a time before or after that");

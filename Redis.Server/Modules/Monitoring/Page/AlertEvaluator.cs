@@ -95,7 +95,7 @@ internal static class AlertEvaluator
 
     /// <summary>Formats a size as "6.52 G". The alert's summary template appends the "B".</summary>
     private static string Size(long bytes) =>
-        bytes < 1024 ? $"{Number(bytes)} " : InfoText.Human(bytes).Insert(InfoText.Human(bytes).Length - 1, " ");
+        bytes < 1024 ? $"{Number(bytes)} " : InfoText.HumanBytes(bytes).Insert(InfoText.HumanBytes(bytes).Length - 1, " ");
 
     private static string Duration(double seconds) => Math.Abs(seconds) >= Day
         ? $"{Number((long)(seconds / Day))}d {Number((long)(Math.Abs(seconds) % Day / 3600))}h"

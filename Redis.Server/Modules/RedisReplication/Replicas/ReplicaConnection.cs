@@ -117,7 +117,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// <summary>Sends a file that contains every write acknowledged before the request.</summary>
     private async Task SendRdbOnlyAsync(Transport transport, CancellationToken cancellation)
     {
-        if (!await WaitAsync(replicas.CatchUpAsync(cancellation), transport, cancellation).ConfigureAwait(false))
+        if (!await AwaitWithKeepaliveAsync(replicas.CatchUpAsync(cancellation), transport, cancellation).ConfigureAwait(false))
         {
             await SendAsync(transport, $"-{Replicas.NoLeader}\r\n").ConfigureAwait(false);
             return;
@@ -131,7 +131,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             preamble.ReadPreamble();
             await SendFileAsync(transport, WithoutKeys(preamble.Extras), cancellation).ConfigureAwait(false);
         }
-        else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await WaitAsync(
+        else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await AwaitWithKeepaliveAsync(
             Task.Run(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation),
             transport, cancellation).ConfigureAwait(false))
         {
@@ -150,7 +150,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     private async Task<Stream> TakeSnapshotAsync(Transport transport, CancellationToken cancellation)
     {
         Task<string?> taking = replicas.Snapshots.TakeAsync(keepsTail: true, waits: true);
-        if (await WaitAsync(taking, transport, cancellation).ConfigureAwait(false) is { } failure)
+        if (await AwaitWithKeepaliveAsync(taking, transport, cancellation).ConfigureAwait(false) is { } failure)
         {
             await SendAsync(transport, $"-ERR there is no snapshot to copy: {failure}\r\n").ConfigureAwait(false);
             throw new IOException(failure);
@@ -202,7 +202,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         long SendSupplement(Action<ReadOnlyMemory<byte>> send) => FullSyncSupplement.Send(snapshot, send, cancellation);
 
-        Task<T> ParseAsync<T>(Func<T> parse) => WaitAsync(Task.Run(parse, cancellation), transport, cancellation);
+        Task<T> ParseAsync<T>(Func<T> parse) => AwaitWithKeepaliveAsync(Task.Run(parse, cancellation), transport, cancellation);
     }
 
     private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken cancellation)
@@ -235,7 +235,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         bytes => transport.SendAsync(bytes).AsTask().GetAwaiter().GetResult();
 
     /// <summary>Awaits a slow operation, and sends newlines meanwhile so that the replica does not time out.</summary>
-    private static async Task<T> WaitAsync<T>(Task<T> work, Transport transport, CancellationToken cancellation)
+    private static async Task<T> AwaitWithKeepaliveAsync<T>(Task<T> work, Transport transport, CancellationToken cancellation)
     {
         while (await Task.WhenAny(work, Task.Delay(KeepaliveInterval, cancellation)).ConfigureAwait(false) != work)
         {

@@ -106,7 +106,7 @@ internal sealed class SourceConnector : IDisposable
         {
             // Apply all earlier entries first, including those of previous leaders: they determine the offset to resume
             // at.
-            if (!await AppliedAsync().ConfigureAwait(false)
+            if (!await ReadBarrierAsync().ConfigureAwait(false)
                 || _context.SourceState.Source is not { StopReason: "" } source
                 || source.SourceId != sourceId)
             {
@@ -140,7 +140,7 @@ internal sealed class SourceConnector : IDisposable
     /// <summary>
     /// Waits until this node has applied all committed entries (a read barrier); false if that fails.
     /// </summary>
-    private Task<bool> AppliedAsync()
+    private Task<bool> ReadBarrierAsync()
     {
         TaskCompletionSource<bool> applied = new(TaskCreationOptions.RunContinuationsAsynchronously);
         return _consensus.ReadBarrier(applied.SetResult) ? applied.Task : Task.FromResult(false);

@@ -250,7 +250,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         // restored group, and a former member that ran release 0.2.0. The latter could bring back deleted users.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
-            if (!table.Own.ServesSlots && table.Assigned > 0)
+            if (!table.Own.ServesSlots && table.AssignedSlotCount > 0)
                 return null;
 
             if (_mergedPosition != theirs && (Digest.ServesSlots || !Digest.IsGossiping))

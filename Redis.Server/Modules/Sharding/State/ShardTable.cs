@@ -44,7 +44,7 @@ internal sealed class ShardTable : ITopology
     /// <summary>Maps the old id of each restored or recovered group to its current id.</summary>
     public IReadOnlyDictionary<string, string> Successors { get; private init; } = new Dictionary<string, string>();
 
-    public int Assigned => _owners.Assigned;
+    public int AssignedSlotCount => _owners.Assigned;
 
     /// <summary>The highest version of any slot.</summary>
     public long HighestSlotVersion => Enumerable.Range(0, KeySlot.Count).Max(VersionOf);

@@ -6,7 +6,7 @@ namespace Redis.Server.Engine;
 /// change yet. Without the second check, the user could go on reading and writing through that node. The check uses
 /// only replicated state, so all nodes agree. Apply thread only.
 /// </summary>
-internal sealed class OrderedRights(CommandContext context)
+internal sealed class ApplyTimeAclCheck(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
 

@@ -1,7 +1,7 @@
 namespace Raft.Storage;
 
 /// <summary>A read-only view of a range of a seekable stream, which it does not own.</summary>
-internal sealed class StreamPart(Stream whole, long start, long length) : Stream
+internal sealed class StreamSlice(Stream whole, long start, long length) : Stream
 {
     private long _position;
 
