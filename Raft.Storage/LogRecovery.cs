@@ -330,7 +330,8 @@ internal sealed class LogRecovery
     {
         long from = segment.Sequence == _provenDurable.Segment
             ? Math.Max(_provenDurable.Offset, SegmentFile.HeaderSize) : SegmentFile.HeaderSize;
-        long to = segment.Sequence == _end.Segment ? _end.Offset : _usedBytes.Find(u => u.Segment == segment.Sequence).Bytes;
+        long to =
+            segment.Sequence == _end.Segment ? _end.Offset : _usedBytes.Find(u => u.Segment == segment.Sequence).Bytes;
         byte[] buffer = new byte[64 * 1024];
         while (from < to)
         {

@@ -17,7 +17,8 @@ internal sealed class PositionTable(int size)
     private ulong[]? _fullPositions;
     private bool _isEmpty = true;
 
-    public ulong this[int slot] => _fullPositions is { } wide ? wide[slot] : _groupStarts[slot >> GroupBits] + _offsets![slot];
+    public ulong this[int slot] =>
+        _fullPositions is { } wide ? wide[slot] : _groupStarts[slot >> GroupBits] + _offsets![slot];
 
     /// <summary>Stores the position of the next entry. Slots must be set in ascending order.</summary>
     public void Set(int slot, ulong position)

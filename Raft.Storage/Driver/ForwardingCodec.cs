@@ -16,7 +16,8 @@ internal readonly record struct ForwardedEntry(ReadOnlyMemory<byte> Payload, IPr
 /// <param name="StartsAtOldest">
 /// Whether the frame begins with the proposal numbered <paramref name="OldestUnresolved"/>.
 /// </param>
-internal readonly record struct ForwardingFrameInfo(long Term, long Session, long OldestUnresolved, bool StartsAtOldest);
+internal readonly record struct ForwardingFrameInfo(long Term, long Session, long OldestUnresolved,
+    bool StartsAtOldest);
 
 /// <summary>
 /// Encodes and decodes the proposals that a follower forwards to the leader, and the leader's refusals.

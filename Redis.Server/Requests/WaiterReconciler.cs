@@ -42,7 +42,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     public void OnTick()
     {
         // The first argument is 1 while there is something to time (no leader is reachable), and otherwise 0.
-        bool isCutOff = _noLeaderTimer.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
+        bool isCutOff =
+            _noLeaderTimer.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = time.Milliseconds();
         if ((now < _nextCheck && !isCutOff) || Blocked.Count == 0)
             return;

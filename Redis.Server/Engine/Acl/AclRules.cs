@@ -74,7 +74,8 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
                 words.Add(word);
         }
 
-        List<string> rules = TryJoinSelectors(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
+        List<string> rules =
+            TryJoinSelectors(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
         return Apply(NewUser(), rules, out AclRights rights) is { } error
             ? throw new FormatException($"A user's rules cannot be read: {error}")
             : rights;

@@ -72,7 +72,8 @@ internal static class AclText
 
     private static IEnumerable<string> List(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
         bool isStored) =>
-        [.. Flags(rights), .. rights.Passwords.Select(hash => '#' + hash), .. PermissionRules(rights, describe, isStored)];
+        [.. Flags(rights), .. rights.Passwords.Select(hash => '#' + hash), .. PermissionRules(rights, describe,
+            isStored)];
 
     private static string Joined(IEnumerable<string> rules) =>
         string.Join(' ', rules.Select(rule => HasSpace(rule) && !IsSelector(rule) ? Quoted(rule) : rule));
@@ -99,7 +100,8 @@ internal static class AclText
     /// Quotes a rule inside a selector if it contains quotes or spaces, or ends with a parenthesis that would close the
     /// selector.
     /// </summary>
-    private static string QuoteInSelector(string rule) => NeedsNoQuotes(rule) && !rule.EndsWith(')') ? rule : Quoted(rule);
+    private static string QuoteInSelector(string rule) =>
+        NeedsNoQuotes(rule) && !rule.EndsWith(')') ? rule : Quoted(rule);
 
     private static bool IsSelector(string rule) => rule.StartsWith('(');
 

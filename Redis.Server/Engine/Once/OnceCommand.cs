@@ -74,7 +74,8 @@ internal static class OnceCommand
         }
 
         ReadOnlySpan<byte> tail = rest < innerArgs.Count ? innerArgs.Tail(rest) : default;
-        return ExtendLegacyFingerprint(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail, command.NeedsCallerRights);
+        return ExtendLegacyFingerprint(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail,
+            command.NeedsCallerRights);
     }
 
     /// <summary>Computes a transaction's fingerprint.</summary>
@@ -92,7 +93,8 @@ internal static class OnceCommand
     /// the stored reply and see those keys. All unrestricted users count as one user.
     /// </summary>
     /// <remarks>Other requests need no user, because whoever may send them may also read their reply.</remarks>
-    private static RequestFingerprint ExtendLegacyFingerprint(CommandContext context, ulong legacy, ReadOnlySpan<byte> bytes,
+    private static RequestFingerprint ExtendLegacyFingerprint(CommandContext context, ulong legacy,
+        ReadOnlySpan<byte> bytes,
         bool needsCallerRights)
     {
         ulong sum = legacy;

@@ -10,7 +10,8 @@ namespace Redis.Server.Frontend;
 /// releases the spare buffers of inactive connections.
 /// </summary>
 internal sealed class ClientMaintenance(
-    ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates, ServerOptions options,
+    ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates,
+    ServerOptions options,
     ILogger logger)
     : IDisposable
 {

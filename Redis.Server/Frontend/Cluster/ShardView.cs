@@ -22,7 +22,8 @@ internal readonly record struct NodeView(string Id, string Address, bool IsLeade
 /// </summary>
 internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IReadOnlyList<NodeView> Nodes, bool IsOwn)
 {
-    private static readonly IReadOnlyList<SlotRange> AllSlots = [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)];
+    private static readonly IReadOnlyList<SlotRange> AllSlots =
+        [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)];
 
     /// <summary>
     /// The ranges shown to clients. Importing slots are omitted, because clients reach them only through ASK.

@@ -29,7 +29,8 @@ internal static class SlotStatistics
             Write([.. Count(ownRanges, keys).Where(slot => slot.Number >= first && slot.Number <= last)], reply);
     }
 
-    private static void ReplyOrdered(IEnumerable<SlotRange> ownRanges, SlotIndex keys, CommandArgs args, RespWriter reply)
+    private static void ReplyOrdered(IEnumerable<SlotRange> ownRanges, SlotIndex keys, CommandArgs args,
+        RespWriter reply)
     {
         if (!args.Is(3, "key-count"u8))
         {

@@ -37,7 +37,8 @@ internal static class OnceRules
 
         // A token with a command is allowed only outside a transaction.
         return queue.IsOpen ? OneTokenPerTransactionError
-            : innerCommand is not null && (innerCommand == OnceCommand.Row || TransactionControl.IsControl(innerCommand, queue)
+            : innerCommand is not null && (innerCommand == OnceCommand.Row
+                || TransactionControl.IsControl(innerCommand, queue)
                 || ChangesClusterFromNode(innerCommand)) ? TokenNotAllowedError(innerCommand)
             : null;
     }

@@ -271,7 +271,8 @@ internal sealed class RequestPipeline
     /// <summary>Whether a request may have to wait: for routing, for an earlier FCALL, or for a pause.</summary>
     private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.LastAnswered || IsAnyPauseActive;
 
-    private bool IsAnyPauseActive => _services.ClientPause.Kind != PauseKind.None || _services.Host.ElectionPause.IsActive;
+    private bool IsAnyPauseActive =>
+        _services.ClientPause.Kind != PauseKind.None || _services.Host.ElectionPause.IsActive;
 
     /// <summary>
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is

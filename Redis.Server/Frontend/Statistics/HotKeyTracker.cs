@@ -35,8 +35,11 @@ internal sealed class HotKeyTracker
     {
         get
         {
-            if (field && _options.DurationSeconds > 0 && Platform.ElapsedSince(_startTimestamp).TotalSeconds >= _options.DurationSeconds)
+            if (field && _options.DurationSeconds > 0
+                && Platform.ElapsedSince(_startTimestamp).TotalSeconds >= _options.DurationSeconds)
+            {
                 Stop();
+            }
             return field;
         }
 
@@ -65,7 +68,7 @@ internal sealed class HotKeyTracker
         }
 
         _selected.Add(nanoseconds, bytes);
-        if (_options.SampleRatio > 1 && Random.Shared.NextInt64(_options.SampleRatio) > 0) // samples one command in Ratio
+        if (_options.SampleRatio > 1 && Random.Shared.NextInt64(_options.SampleRatio) > 0)
             return;
         _sampled.Add(nanoseconds, bytes);
         foreach (KeyPosition key in _keys)

@@ -21,7 +21,8 @@ internal sealed class BackupService : IModuleService
         _backups = new ScheduledBackups(services, services.Loggers.CreateLogger<ScheduledBackups>());
         _archiver = new LogArchiver(services, services.Loggers.CreateLogger<LogArchiver>());
         _restoreLog = new RestoreLog(
-            services.Context.RestoreState, () => services.Host.Time, services.Loggers.CreateLogger<RestoreLog>()).Attach();
+            services.Context.RestoreState, () => services.Host.Time,
+            services.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(services);
         BackupMetrics.Register(services, _archiver);
         services.InfoRows.Add("raft_warnings", WriteWarnings);

@@ -54,7 +54,8 @@ internal static class HashIteration
     /// <summary>
     /// Parses "count [WITHVALUES]", or ZRANDMEMBER's "count [WITHSCORES]". Returns false after replying with an error.
     /// </summary>
-    public static bool TryParseCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> withKeyword, out long count,
+    public static bool TryParseCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> withKeyword,
+        out long count,
         out bool hasKeyword)
     {
         hasKeyword = args.Count == 4 && args.Is(3, withKeyword);

@@ -96,7 +96,8 @@ internal sealed class SortedSetAlgebraQuery
         return true;
     }
 
-    private bool TryParseOption(CommandContext context, CommandArgs args, ref int index, AlgebraForm form, bool isDifference)
+    private bool TryParseOption(CommandContext context, CommandArgs args, ref int index, AlgebraForm form,
+        bool isDifference)
     {
         int left = args.Count - index;
         bool allowsWeights = !isDifference && form != AlgebraForm.Count;

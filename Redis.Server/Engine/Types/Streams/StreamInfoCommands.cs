@@ -90,7 +90,8 @@ internal static class StreamInfoCommands
         if (isFull)
         {
             // COUNT 0 means all, and a negative COUNT means the default.
-            WriteContents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count, includesNewFields);
+            WriteContents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count,
+                includesNewFields);
             return;
         }
 
@@ -140,7 +141,8 @@ internal static class StreamInfoCommands
                 reply.Number("seen-time"u8, consumer.SeenTime);
                 reply.Number("active-time"u8, consumer.ActiveTime);
                 reply.Number("pel-count"u8, consumer.PendingCount);
-                WritePending(reply, group.PendingOf(consumer, StreamId.Min, StreamId.Max), maxCount, showsConsumer: false);
+                WritePending(reply, group.PendingOf(consumer, StreamId.Min, StreamId.Max), maxCount,
+                    showsConsumer: false);
             }
         }
     }

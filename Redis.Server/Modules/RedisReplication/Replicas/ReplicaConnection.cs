@@ -117,7 +117,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// <summary>Sends a file that contains every write acknowledged before the request.</summary>
     private async Task SendRdbOnlyAsync(Transport transport, CancellationToken cancellation)
     {
-        if (!await AwaitWithKeepaliveAsync(replicas.CatchUpAsync(cancellation), transport, cancellation).ConfigureAwait(false))
+        if (!await AwaitWithKeepaliveAsync(replicas.CatchUpAsync(cancellation), transport,
+            cancellation).ConfigureAwait(false))
         {
             await SendAsync(transport, $"-{Replicas.NoLeader}\r\n").ConfigureAwait(false);
             return;
@@ -202,7 +203,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         long SendSupplement(Action<ReadOnlyMemory<byte>> send) => FullSyncSupplement.Send(snapshot, send, cancellation);
 
-        Task<T> ParseAsync<T>(Func<T> parse) => AwaitWithKeepaliveAsync(Task.Run(parse, cancellation), transport, cancellation);
+        Task<T> ParseAsync<T>(Func<T> parse) =>
+            AwaitWithKeepaliveAsync(Task.Run(parse, cancellation), transport, cancellation);
     }
 
     private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken cancellation)
@@ -235,7 +237,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         bytes => transport.SendAsync(bytes).AsTask().GetAwaiter().GetResult();
 
     /// <summary>Awaits a slow operation, and sends newlines meanwhile so that the replica does not time out.</summary>
-    private static async Task<T> AwaitWithKeepaliveAsync<T>(Task<T> work, Transport transport, CancellationToken cancellation)
+    private static async Task<T> AwaitWithKeepaliveAsync<T>(Task<T> work, Transport transport,
+        CancellationToken cancellation)
     {
         while (await Task.WhenAny(work, Task.Delay(KeepaliveInterval, cancellation)).ConfigureAwait(false) != work)
         {
