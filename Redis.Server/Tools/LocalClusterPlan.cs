@@ -111,8 +111,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             {
                 Access = new NodeAccess("", Password, TlsSettings.Load(parsed).ClientTo),
                 ToolOptions = QuoteAll(tool),
-                AbsoluteTlsPathOptions =
-                    [.. parsed.Table.All.Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
+                AbsoluteTlsPathOptions = [.. parsed.Table.All
+                    .Where(option => IsTlsPath(option.Name) && option.Text.Length > 0)
                     .SelectMany(option => (string[])[$"--{option.Name}", parsed.ResolvePath(option.Text)])],
             };
         }

@@ -146,17 +146,17 @@ internal static class ClusterCommands
         // all slices in a row.
         static void Extend(ClientConnection client, Action<RespWriter> answer) =>
             ThreadPool.UnsafeQueueUserWorkItem(_ =>
-        {
-            IApplyLoop applyLoop = client.Services.Host.ApplyLoop;
-            applyLoop.Post(() =>
             {
-                client.Services.SlotIndexer.Step();
-                if (client.Services.SlotIndexer.IsIndexing)
-                    Extend(client, answer);
-                else
-                    applyLoop.Complete(client.Requests, answer);
-            });
-        }, null);
+                IApplyLoop applyLoop = client.Services.Host.ApplyLoop;
+                applyLoop.Post(() =>
+                {
+                    client.Services.SlotIndexer.Step();
+                    if (client.Services.SlotIndexer.IsIndexing)
+                        Extend(client, answer);
+                    else
+                        applyLoop.Complete(client.Requests, answer);
+                });
+            }, null);
     }
 
     private static SlotIndex SlotIndexOf(ClientConnection client) => client.Services.SlotIndexer.GetOrCreate();

@@ -80,8 +80,7 @@ internal static class AclFile
             errors.Append($"WARNING: Duplicate user '{AclText.Decode(words[1])}' found on line {number}. ");
         }
         else if (!AclRules.TryJoinSelectors([.. words.Skip(2).Select(word => AclText.Decode(word))],
-            out List<string> merged,
-            out _))
+            out List<string> merged, out _))
         {
             errors.Append($"{path}:{number}: Unmatched parenthesis in selector definition.");
         }

@@ -117,8 +117,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// <summary>Sends a file that contains every write acknowledged before the request.</summary>
     private async Task SendRdbOnlyAsync(Transport transport, CancellationToken cancellation)
     {
-        if (!await AwaitWithKeepaliveAsync(replicas.CatchUpAsync(cancellation), transport,
-            cancellation).ConfigureAwait(false))
+        if (!await AwaitWithKeepaliveAsync(replicas.CatchUpAsync(cancellation), transport, cancellation)
+            .ConfigureAwait(false))
         {
             await SendAsync(transport, $"-{Replicas.NoLeader}\r\n").ConfigureAwait(false);
             return;
