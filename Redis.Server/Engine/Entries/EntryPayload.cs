@@ -14,8 +14,8 @@ internal static class EntryPayload
     public const byte Transaction = 1;
 
     /// <summary>
-    /// An empty entry whose timestamp advances cluster time (the leader's timestamp in the last applied entry),
-    /// although no client writes.
+    /// An empty entry. Cluster time is the timestamp of the last applied entry, so ticks keep it advancing while no
+    /// client is writing.
     /// </summary>
     public const byte Tick = 2;
 

@@ -14,7 +14,8 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
     private string? _user;
     private AclRights? _rights;
 
-    // The client was let in without a password, by a node that had not yet learned that a password is required.
+    // Whether the request must be refused: its client gave no password, and was admitted by a node that had not yet
+    // learned that a password is required.
     private bool _isLockedOut;
 
     /// <summary>Whether the next request has to pass <see cref="Allows"/>.</summary>
@@ -36,9 +37,9 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
             return;
 
         string name = AclText.Decode(user.Name);
-        // IsShared: the user was in the replicated state when the request was first checked.
+        // IsShared means that the user was in the replicated state when the request was first checked.
         if (!context.Users.TryFind(name, out _rights) && (!user.IsShared || name == AclUser.DefaultName))
-            return; // a user of the node's own configuration, which no entry has changed
+            return; // the user exists only in one node's configuration, so no entry can have changed its rights
 
         _user = name;
         if (_rights is not null)

@@ -23,7 +23,7 @@ internal sealed class Responder
     /// <summary>A longer reply takes a millisecond or more, so it is not written on a network thread.</summary>
     public const int MaxInlineReply = 1024 * 1024;
 
-    // The delay of TryDelayNewPassword, which covers the rounding error of the clock estimate.
+    // The most by which a follower's estimate of the leader's clock can be early because of rounding.
     private static readonly TimeSpan ClockResolution = TimeSpan.FromMilliseconds(3);
 
     // The error for a relayed request whose shard group has not replied.
@@ -75,7 +75,7 @@ internal sealed class Responder
     /// <param name="isInline">Whether this is a network thread, which must not run slow commands.</param>
     public void Advance(RequestStream stream, bool isInline)
     {
-        // Consecutive reads share one reading of the clock. Make the next read take a new one.
+        // Consecutive reads share a timestamp. Time has passed since the last call, so the next read needs a new one.
         _reads.EndRun();
         while (stream.Head is { } request && TryAnswer(stream, request, isInline))
         {

@@ -163,8 +163,9 @@ internal static class ShardGroupCommand
             : ShardCommands.Fail(reply, error);
 
     /// <summary>
-    /// REPLACEIF revision[/version] …: REPLACE, if the revision from STATE is still current. The changed slots get a
-    /// version above the given one. Replies with the new revision.
+    /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE. The revision, from STATE, counts the changes
+    /// of this group's table, and must still be current. The version orders changes of a slot's owner across groups:
+    /// the changed slots get a higher one. Replies with the new revision.
     /// </summary>
     private static bool ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {
