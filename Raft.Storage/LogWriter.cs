@@ -174,8 +174,8 @@ internal sealed class LogWriter
     }
 
     /// <summary>
-    /// Appends a record, in a new segment if it does not fit. A mark, and the first record after a segment's start
-    /// record, always stay in the current segment.
+    /// Appends a record. If the record does not fit, a new segment is begun, unless the record is a mark or the current
+    /// segment holds only its start record.
     /// </summary>
     private LogPosition Put(RecordKind kind, EntryId id, long time, ReadOnlyMemory<byte> payload)
     {
@@ -201,7 +201,10 @@ internal sealed class LogWriter
         PutStart();
     }
 
-    /// <summary>Appends the record with which every segment starts. It names the log's last entry and base.</summary>
+    /// <summary>
+    /// Appends the record with which every segment starts. It names the log's last entry, and the last entry that
+    /// compaction has discarded.
+    /// </summary>
     private void PutStart()
     {
         byte[] payload = new byte[LogRecord.StartPayloadSize];

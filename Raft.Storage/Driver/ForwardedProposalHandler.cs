@@ -8,7 +8,8 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// A proposal is identified by its session (one run of the sending process) and a sequence number. Followers resend
-/// proposals after a lost connection, so duplicates are skipped, and an earlier refusal is sent again.
+/// proposals after a lost connection, so duplicates are skipped. If the original was refused, the refusal is sent
+/// again.
 /// </remarks>
 internal sealed class ForwardedProposalHandler<TWaiter>(
     PayloadPacker packer, IPeerLinks links, ProposalHeader payloadHeader, IProposalAdmission<TWaiter> admission)
@@ -43,7 +44,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
             long number = payloadHeader.SequenceOf(entry.Payload.Span);
             if (!session.IsNew(number, out byte earlierRefusal))
             {
-                // A duplicate. 0 means that the original was appended.
+                // This proposal is a duplicate. If earlierRefusal is 0, the original was appended.
                 if (earlierRefusal != 0)
                     Refuse(from, frame.Session, number, (ProposalRefusal)earlierRefusal);
 

@@ -20,8 +20,8 @@ public sealed class RaftHostOptions
     public string Address { get; set; } = "";
 
     /// <summary>
-    /// As <see cref="RaftNodeOptions.Members"/>, but required: a single-node cluster lists its own address. Otherwise a
-    /// misspelled configuration key would make each node bootstrap its own cluster.
+    /// As <see cref="RaftNodeOptions.Members"/>, but required: a single-node cluster lists its own address. If the list
+    /// were optional, a misspelled configuration key would make each node bootstrap its own cluster.
     /// </summary>
     public string[] Members { get; set; } = [];
 

@@ -14,10 +14,10 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 {
-    /// <summary>Smaller differences, in milliseconds, are ignored, because messages take time.</summary>
+    /// <summary>Clock differences below this many milliseconds are ignored, because messages take time.</summary>
     internal const long Tolerance = 5000;
 
-    // A smaller change of a clock does not cause a new comparison.
+    // The clocks are compared again only if one of them jumps by at least this many milliseconds.
     private const long MinChange = 1000;
 
     /// <summary>
@@ -70,7 +70,9 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
             _comparison = Compare(members, wallClock() - monotonicClock());
     }
 
-    /// <summary>Discards the samples, which become stale when this node no longer receives replies.</summary>
+    /// <summary>
+    /// Discards the peers' recorded times, which become stale when this node no longer receives replies.
+    /// </summary>
     internal void Clear()
     {
         _epochs.Clear();
@@ -92,7 +94,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     /// <summary>
     /// Computes the correction. If a majority of the voters is ahead of this node's clock, the correction is the
     /// largest amount by which a majority is ahead. The same applies, with a negative sign, if a majority is behind.
-    /// Otherwise the correction is 0. This node, and voters without a sample, have the offset 0.
+    /// Otherwise the correction is 0. A voter whose time is unknown counts as agreeing with this node.
     /// </summary>
     private Comparison Compare(ClusterConfiguration members, long localEpoch)
     {

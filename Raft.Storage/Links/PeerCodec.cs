@@ -77,16 +77,16 @@ internal enum PeerFrame : byte
 }
 
 /// <summary>
-/// Encodes and decodes Raft's messages. A frame consists of its length, not counting this field (4 bytes), its kind (1
-/// byte) and its fields, all little-endian. New fields are only ever appended, because earlier releases ignore trailing
-/// bytes.
+/// Encodes and decodes Raft's messages. A frame consists of its length (4 bytes), its kind (1 byte) and its fields, all
+/// little-endian. The length does not count its own 4 bytes. New fields are only ever appended, because earlier
+/// releases ignore trailing bytes.
 /// </summary>
 internal static class PeerCodec
 {
     /// <summary>Length and kind.</summary>
     public const int HeaderSize = 5;
 
-    /// <summary>A larger length can only be corruption.</summary>
+    /// <summary>The largest valid frame length. A larger one indicates corruption.</summary>
     public const int MaxFrameSize = (1 << 30) + (1 << 20);
 
     // Term, timestamp, type and payload length.

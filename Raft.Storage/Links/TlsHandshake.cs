@@ -28,7 +28,7 @@ public static class TlsHandshake
 
     /// <summary>
     /// Makes a certificate that was loaded from PEM files usable for TLS, and takes ownership of it. Windows cannot use
-    /// a key that exists only in memory, so there the result is an imported copy.
+    /// a key that exists only in memory, so on Windows the result is an imported copy.
     /// </summary>
     public static X509Certificate2 PrepareCertificate(X509Certificate2 certificate)
     {

@@ -49,8 +49,8 @@ public sealed class AppliedProposals
     }
 
     /// <summary>
-    /// Returns an upper bound for the applied sequence numbers of a session: the latest one, 0 if none was applied, and
-    /// <see cref="long.MaxValue"/> if the session may have been evicted.
+    /// Returns an upper bound for a session's applied sequence numbers. This is normally the latest applied number, or
+    /// 0 if there is none. It is <see cref="long.MaxValue"/> if the session may have been evicted.
     /// </summary>
     internal long Latest(long session) =>
         !_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions) ? 0

@@ -227,8 +227,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        // The connection is not read until this method returns, so do not run the apply loop on this thread here. An
-        // epoll thread (SocketLoop) usually signals the apply loop later anyway, after reading all ready connections.
+        // Do not run the apply loop inside this call, because reading from the connection pauses until the call
+        // returns. An epoll thread (SocketLoop) usually signals the apply loop later anyway, after reading all ready
+        // connections.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
     }

@@ -8,8 +8,8 @@ namespace Raft.Storage;
 /// </summary>
 /// <remarks>
 /// Release 0.2.0 of this library has no request for a node's state. A request to remove node 0 is used instead, because
-/// no node has that id, so the request changes nothing on any release. An old node's reply shows whether it has a
-/// cluster, and a new node replies with its whole state.
+/// no node has that id, so the request changes nothing on any release. The reply of a 0.2.0 node shows whether that
+/// node has a cluster. Later releases reply with their whole state.
 /// </remarks>
 /// <param name="dialer">Connects to other nodes.</param>
 /// <param name="member">This node.</param>
@@ -26,8 +26,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
 
     public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
     {
-        // Answer for this node locally, because it may be unable to reach its own address. Null Seeds turns off the
-        // check that all nodes have the same seed list, because release 0.2.0 let the lists differ.
+        // Answer for this node locally, because it may be unable to reach its own address. Setting Seeds to null turns
+        // off the check that all nodes have the same seed list. Release 0.2.0 allowed the lists to differ.
         if (HostPort.AreSame(address, dialer.OwnAddress))
             return membership().BootstrapState with { Seeds = null };
 

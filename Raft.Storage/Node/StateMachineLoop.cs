@@ -66,7 +66,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     {
         Enqueue(StateMachineWork.Read(read));
         if (_isStopped)
-            read.Lose(); // the loop may have failed its queue before this read was added
+            read.Lose(); // the stopped loop may have failed its queued requests before this read was added
 
         Signal();
     }

@@ -66,8 +66,9 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
     /// </summary>
     public IEnumerable<long> Scrub(SnapshotStore store, IDisk disk, byte[] buffer)
     {
-        // The file is evicted from the page cache, so that the reads reach the disk. The ranges must be large: the
-        // cache holds groups of pages, and drops only groups that lie entirely within the range.
+        // The file is evicted from the page cache, so that the reads reach the disk. Each eviction must cover a large
+        // byte range, because the cache holds pages in groups, and drops only the groups that lie entirely within that
+        // range.
         const long evictionBytes = 16 * DiskScrubber.SliceBytes;
         (long offset, uint actualCrc) = (0, 0);
         while (offset < length && Damage is null && store.Checksum == this)

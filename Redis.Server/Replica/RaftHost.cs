@@ -201,8 +201,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     public void AnnounceAddress() => Consensus.Step(server => Mesh.AnnounceAddress(server.Configuration, Self.NodeId));
 
     /// <summary>
-    /// Backpressure: waits until Raft accepts more writes. If Raft already accepts writes, waits until the shard router
-    /// has capacity.
+    /// Backpressure: if Raft has no capacity for more writes, waits until it has. Otherwise waits until the shard
+    /// router, if any, has capacity.
     /// </summary>
     public Task WaitForCapacityAsync()
     {
@@ -221,7 +221,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         while (ApplyLoop.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
-        // Discard a partly received dataset that was to replace the keys. It can never be completed.
+        // A dataset that would replace all keys may have been received only in part. Discard it, because it can never
+        // be completed.
         ApplyLoop.Invoke(_context.Replacement.DropCopy);
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);

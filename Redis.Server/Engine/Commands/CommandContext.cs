@@ -85,8 +85,8 @@ internal sealed class CommandContext
     public bool ExpiresActively => Options.ExpiresActively && !IsReplica;
 
     /// <summary>
-    /// The next cluster time (the leader's timestamp in an entry) at which a key expires or a blocked command times
-    /// out; long.MaxValue if there is none. Both events change the state, so a log entry must be proposed at that time.
+    /// The next time at which a key expires or a blocked command times out; long.MaxValue if there is none. Both events
+    /// change the state, so a log entry must be proposed at that time.
     /// </summary>
     public long NextDueTime =>
         Math.Min(Databases.Blocked.NextDueTime, ExpiresActively ? Databases.EarliestExpiry : long.MaxValue);
@@ -161,9 +161,9 @@ internal sealed class CommandContext
     public bool SkipsWriteBack { get; set; }
 
     /// <summary>
-    /// Whether the running read will be discarded and repeated. There are three causes: the read found an expired key,
-    /// which a log entry must remove first; it has a result to store (<see cref="NeedsWriteBack"/>); or its reply is
-    /// too long to build on a network thread, and is left to the apply thread.
+    /// Whether the running read will be discarded and repeated. There are three causes. The read may have found an
+    /// expired key, which a log entry must remove first. It may have a result to store (<see cref="NeedsWriteBack"/>).
+    /// Or its reply may be too long for a network thread, so that the apply thread must build it.
     /// </summary>
     public bool WillRunAgain =>
         Reply.IsDeferred || (Databases.LeaderClock > 0 && (Databases.SawExpiredKey || NeedsWriteBack));
@@ -234,7 +234,7 @@ internal sealed class CommandContext
             Keyspace = Databases[database];
     }
 
-    /// <summary>Whether clients and scripts may not run a command now, because the data are read-only.</summary>
+    /// <summary>Whether a command is forbidden to clients and scripts because the data are read-only.</summary>
     public bool Forbids(Command command) => WriteGuard is { } guard && guard.Forbids(command);
 
     /// <summary>Updates <see cref="Majority"/> after a membership change.</summary>
@@ -262,7 +262,7 @@ internal sealed class CommandContext
         Waiting.EndEntry();
         Databases.RemoveExpired(maxExpiries);
         Databases.StoredReplies.ExpireDue(Now);
-        Waiting.EndEntry(); // the group that a consumer waits in may have expired
+        Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
         ReplicatedWatches.EndEntry();
         Databases.EndEntry();
         Effects?.EndEntry();

@@ -47,7 +47,7 @@ internal static class StreamStateCommands
     /// <param name="key">The stream.</param>
     /// <param name="group">The consumer group.</param>
     /// <param name="ids">The ids of the entries to release.</param>
-    /// <param name="isLast">Whether the replica has no other entries to release.</param>
+    /// <param name="isLast">Whether this is the group's last batch of entries to release.</param>
     public static void WriteReleased(
         RespWriter commands, ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<StreamId> ids, bool isLast)
     {

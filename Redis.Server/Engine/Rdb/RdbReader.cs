@@ -244,7 +244,8 @@ internal sealed class RdbReader
         }
 
         // This field lists the keys that a snapshot saved out of order, as pairs of 4-byte integers: position in the
-        // file, and index in the keyspace. One special value only serves to make release 0.1.0 reject the file.
+        // file, and index in the keyspace. The field may instead hold a marker, whose only purpose is to make release
+        // 0.1.0 reject the file.
         if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
         {
             if (value.AsSpan().SequenceEqual(RdbFile.OldVersionRejectionMarker))

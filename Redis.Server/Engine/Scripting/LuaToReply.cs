@@ -10,7 +10,8 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
 {
     private const int MaxDepth = 2000;
 
-    // Limits how often MaxDepth may be hit. Otherwise a table that contains itself twice is written 2^2000 times.
+    // Limits how often MaxDepth may be hit. Without this limit, a table with two references to itself would be written
+    // 2^2000 times.
     private const int MaxDepthErrors = 10_000;
     private const int MaxReplyLength = 512 << 20;
 
@@ -125,7 +126,9 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     public static ReadOnlySpan<byte> TruncateAtNul(ReadOnlySpan<byte> text) =>
         text.IndexOf((byte)0) is >= 0 and int end ? text[..end] : text;
 
-    /// <summary>Pushes a field of the table on top of the stack if the field has the given type.</summary>
+    /// <summary>
+    /// Looks up a field in the table that is on top of the stack. Pushes the field if it has the given type.
+    /// </summary>
     private bool TryPushField(ReadOnlySpan<byte> name, LuaType type)
     {
         if (lua.GetField(-1, name) == type)

@@ -98,9 +98,9 @@ internal sealed class Databases
 
     /// <summary>
     /// The time against which a read checks for overdue keys: equal to <see cref="Clock"/>, or 0 to skip the check.
-    /// <see cref="Now"/> can lag behind the leader's clock, so a key may be overdue without having expired yet. A read
-    /// that finds such a key sets <see cref="SawExpiredKey"/>. The read then runs again, without the check, after a new
-    /// log entry has advanced <see cref="Now"/>.
+    /// <see cref="Now"/> can lag behind the leader's clock. A key is overdue if it has expired by the leader's clock,
+    /// but not yet by cluster time. A read that finds such a key sets <see cref="SawExpiredKey"/>. The read then runs
+    /// again, without the check, after a new log entry has advanced <see cref="Now"/>.
     /// </summary>
     public long LeaderClock { get; set; }
 

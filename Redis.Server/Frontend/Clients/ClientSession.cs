@@ -39,7 +39,7 @@ internal sealed class ClientSession
 
     /// <summary>
     /// The user with which another node of the cluster authenticated on this connection (raft.cluster-user and its
-    /// password); null for an ordinary client. Such a connection may also send the commands that nodes use among
+    /// password); null for an ordinary client. A node's connection may also send the commands that nodes use among
     /// themselves.
     /// </summary>
     public AclUser? PeerUser { get; set; }

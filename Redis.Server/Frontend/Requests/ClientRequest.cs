@@ -230,8 +230,8 @@ internal sealed class ClientRequest
     }
 
     /// <summary>
-    /// Like <see cref="Resolve"/>, for a timeout. The command may have run, so this clears <see cref="Command"/> to
-    /// keep INFO from counting a rejected call.
+    /// Like <see cref="Resolve"/>, for a timeout. The command may have run, so INFO must not count it as a rejected
+    /// call. To prevent that, this method clears <see cref="Command"/>.
     /// </summary>
     public void Abandon(byte[] error)
     {

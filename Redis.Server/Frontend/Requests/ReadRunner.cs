@@ -3,7 +3,7 @@ using Raft.Core;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Runs reads whose read index is confirmed and applied. Apply thread only. A "stream" is one client's queue of
+/// Runs each read once its read index is confirmed and applied. Apply thread only. A "stream" is one client's queue of
 /// unanswered requests, which are numbered in order.
 /// </summary>
 /// <remarks>
@@ -11,8 +11,8 @@ namespace Redis.Server.Frontend;
 /// have expired by the leader's clock but not yet by cluster time, the timestamp of the last applied entry. The read
 /// then waits for a tick, an entry that only advances cluster time. Second, the read may have a result to cache (the
 /// estimate of PFCOUNT, the script of EVAL_RO), and is then proposed as an entry. A read waits only once, even if the
-/// entry is lost. Its second run judges expiry by cluster time alone, which is also correct because the read index is
-/// already confirmed.
+/// entry is lost. Its second attempt judges expiry by cluster time alone, which is also correct because the read index
+/// is already confirmed.
 /// </remarks>
 internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     IRequestHost host)
@@ -26,9 +26,8 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
     private readonly List<(RequestStream Stream, long Number)> _forNextTick = [];
     private bool _isTickInFlight;
 
-    // A run is a series of consecutive reads of one client, up to request number _runThrough. They share one key
-    // prefetch and one reading of the clock, _now. That reading is valid for all of them, because they all arrived
-    // before it was taken.
+    // Consecutive reads of one client, up to request number _runThrough, form a "run". They share one key prefetch and
+    // one timestamp, _now. That timestamp is valid for all of them, because they all arrived before it was taken.
     private long _runThrough;
     private long _now;
     private bool _isLeader;
@@ -73,7 +72,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             return true;
         }
 
-        // If another read follows at once, tell the meter, which can then time both with one clock reading.
+        // If another read follows at once, tell the meter, which can then time the two reads together.
         meter.NextCommand = read.Number < _runThrough && read.Number < stream.ConfirmedThrough
             ? stream[read.Number + 1].Command : null;
         bool isAnswered =
@@ -110,7 +109,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         responder.EndReply(stream, read);
     }
 
-    /// <summary>Makes the next read begin a new run, with a new reading of the clock.</summary>
+    /// <summary>Makes the next read begin a new run, with a new timestamp.</summary>
     public void EndRun() => _runThrough = 0;
 
     private void BeginRun(RequestStream stream, long first)

@@ -142,7 +142,7 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     }
 
     /// <summary>
-    /// Whether the client left during a blocking command. The requests pipelined after it are discarded.
+    /// Whether the client disconnected during a blocking command. The requests pipelined after it are discarded.
     /// </summary>
     public bool HasLeftWhileBlocked
     {

@@ -83,8 +83,8 @@ internal static class StreamRdb
     }
 
     /// <summary>
-    /// Writes the deduplication state of XADD IDMP: how long and how many idempotency ids are kept; each producer's
-    /// name, with its idempotency ids and their entry ids; and the counts of added ids and of duplicates.
+    /// Writes the deduplication state of XADD IDMP: the limits on the age and the number of idempotency ids; each
+    /// producer's name, with its idempotency ids and their entry ids; and the counts of added ids and of duplicates.
     /// </summary>
     public static void WriteProducers(StreamProducers producers, RdbOutput output)
     {

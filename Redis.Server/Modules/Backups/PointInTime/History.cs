@@ -25,7 +25,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             .Take(1).Select(_ => new ReplayBase("the empty state", 0, 0, null)));
 
     /// <summary>
-    /// The last range that can be reached from an index without a gap, judged by the listing without reading any file.
+    /// The last range that can be reached from an index without a gap. Uses only the listing, and reads no file.
     /// </summary>
     public LogRange? FindEnd(string group, long index)
     {
@@ -63,8 +63,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             {
                 if (entry.Index > index)
                 {
-                    // Log matching (Raft paper, section 5.3): the entry before this one in the range must have the same
-                    // id and, if known, the same timestamp as the entry that was returned last.
+                    // Log matching (Raft paper, section 5.3): this entry's predecessor in the range must be the entry
+                    // that was returned last. Their ids must be equal, and so must their timestamps, if known.
                     if (entry.Index != index + 1
                         || (expected is { } last && (previous, previousTime ?? last.Time) != (last.Id, last.Time)))
                     {

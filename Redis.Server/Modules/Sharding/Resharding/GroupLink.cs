@@ -16,12 +16,14 @@ internal sealed class GroupLink : IDisposable
     private readonly LeaderLink _leader;
     private GroupDigest? _digest;
 
-    // The revision of the group's slots. RAFT.SHARDGROUP REPLACEIF succeeds only if it is given this revision.
+    // The compare-and-swap token for the group's slots: RAFT.SHARDGROUP REPLACEIF succeeds only if it is given the
+    // current revision. This is not a slot version, which is compared between groups.
     private long _revision;
 
     /// <summary>
     /// Connects through one of the nodes in <paramref name="known"/>. If <paramref name="mayBeGone"/> is set and the
-    /// group does not answer, the link keeps that description and sets <see cref="IsGone"/>.
+    /// group does not answer, the link keeps <paramref name="known"/> as the group's state, and sets
+    /// <see cref="IsGone"/>.
     /// </summary>
     private GroupLink(NodeAccess access, ShardGroup known, bool mayBeGone)
     {
@@ -49,7 +51,8 @@ internal sealed class GroupLink : IDisposable
     public bool IsRestored { get; private set; }
 
     /// <summary>
-    /// The highest slot version (which orders the changes of a slot's owner) that the group knows; 0 for release 0.1.0.
+    /// The highest slot version that the group knows; 0 if it runs release 0.1.0. Slot versions order the changes of a
+    /// slot's owner.
     /// </summary>
     public long HighestSlotVersion { get; private set; }
 
@@ -135,7 +138,7 @@ internal sealed class GroupLink : IDisposable
     /// <exception cref="IOException">The group does not answer, or another tool has changed its slots.</exception>
     public void RefreshNodes() => WaitFor(Group.Ranges, Group.Ranges);
 
-    /// <summary>Sends the group a new table. Returns null, or its error reply.</summary>
+    /// <summary>Sends the group a new slot table. Returns null on success, or the group's error reply.</summary>
     /// <param name="groups">The arguments of RAFT.SHARDGROUP REPLACE.</param>
     /// <param name="own">The slots that this group has in that table.</param>
     /// <param name="after">The highest slot version in any group, which this change must exceed.</param>
@@ -187,7 +190,7 @@ internal sealed class GroupLink : IDisposable
         bool IsLinked() => Others().Any(known => known.Id == other.Group.Id);
     }
 
-    /// <summary>The other groups in its table, with the slots that they serve.</summary>
+    /// <summary>The other groups in this group's slot table, with the slots that they serve.</summary>
     private IEnumerable<ShardGroup> Others() => MappedGroup.Parse(Call("CLUSTER", "NODES").Text, out _)
         .Where(group => group.Id != Group.Id)
         .Select(group => group.With(SlotText.ParseRanges(group.Slots, SlotRole.Stable)));
