@@ -773,7 +773,7 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Begins an input whose action may reject the call before changing any state, in which case the server stays
+    /// Begins an input and runs an action. If the action rejects the call before it changes any state, the server stays
     /// usable.
     /// </summary>
     private void EnterWith(Action change)

@@ -30,8 +30,8 @@ internal sealed class LogRecovery
     private readonly EntryTable _entries = new();
     private readonly RaftLogOptions? _options;
 
-    // The last compacted entry, according to the records replayed so far. _entries.Base is later than this while the
-    // replay still lacks entries from deleted segments.
+    // The last compacted entry, according to the records replayed so far. While the replay still lacks entries from
+    // deleted segments, _entries.Base is ahead of this field.
     private EntryId _base;
 
     // Whether a Start record, with which every segment begins, has been replayed.

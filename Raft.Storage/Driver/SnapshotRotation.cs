@@ -13,8 +13,8 @@ namespace Raft.Storage.LowLevel;
 /// </remarks>
 internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeProvider time)
 {
-    // The value of PermittedNode while no member has permission. The value 0 is different: it comes from a leader of an
-    // earlier release, which has no rotation, and permits every member.
+    // The value of PermittedNode while no member has permission. The value 0 is different: it permits every member. It
+    // comes from a leader of an earlier release, which has no rotation.
     private const long Nobody = -1;
 
     // On the leader: the followers that request permission, in order of arrival. The first is served first.

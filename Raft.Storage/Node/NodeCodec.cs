@@ -55,7 +55,7 @@ internal enum NodeReply : byte
 
 /// <summary>The reply to a greeting or a membership request.</summary>
 /// <param name="Reply">The result.</param>
-/// <param name="Text">A reason, an address, or after a join the cluster id.</param>
+/// <param name="Text">A reason or an address. After a join, the cluster id.</param>
 /// <param name="Number">After a join, the new node id. After a greeting, the receiver's protocol version.</param>
 internal readonly record struct NodeAnswer(NodeReply Reply, string Text = "", int Number = 0);
 

@@ -98,9 +98,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
             _waitReason = null;
             await AnnounceAddressAsync(_policy, stopping).ConfigureAwait(false);
-            // After a restart, an older member at this address is taken for this node's former id only if the operator
-            // has fixed the address. An automatically assigned address may have belonged to a member that is merely
-            // down.
+            // After a restart, this node treats an older member at its address as its own former id only if the
+            // operator configured that address. An automatically assigned address may have belonged to a member that is
+            // merely down.
             if (wasEmpty || context.Options.HasFixedAddress)
                 await RemoveFormerIdsAsync(stopping).ConfigureAwait(false);
 

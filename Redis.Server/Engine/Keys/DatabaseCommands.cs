@@ -116,7 +116,7 @@ internal static class DatabaseCommands
     /// <param name="argument">The argument to parse.</param>
     /// <param name="database">The database number.</param>
     /// <param name="legacyError">
-    /// The error for a number that exceeds 32 bits, as earlier releases of this server give it. It is used while the
+    /// The error that earlier releases of this server give for a number that exceeds 32 bits. It is used while the
     /// cluster has members of such a release, so that all replicas reply alike. Empty means the "not an integer" error.
     /// </param>
     private static bool TryParseDatabase(

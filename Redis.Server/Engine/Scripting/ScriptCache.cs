@@ -157,8 +157,8 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
 
     /// <summary>
     /// Whether the script is roughly in the older half of the LRU list. A read-only call normally runs on one node, and
-    /// cannot update the replicated LRU order. So a call of such a script goes through the log, to keep the script
-    /// cached.
+    /// cannot update the replicated LRU order. So if the script is near eviction, the call goes through the log to keep
+    /// the script cached.
     /// </summary>
     public bool IsNearEviction(CachedScript script) => script.LruNode is not null && _lru.Count > MaxEvalScripts / 2
         && _uses - script.LastUse > MaxEvalScripts / 2;

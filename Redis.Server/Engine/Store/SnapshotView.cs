@@ -51,7 +51,8 @@ internal sealed class SnapshotView : IDisposable
 
     private SnapshotView(Databases databases, ISnapshotSink sink, bool compress, bool isForOldVersions)
     {
-        // Old nodes expect the expiry times of hash fields inside the value. Otherwise they are written separately.
+        // Old nodes expect the expiry times of hash fields inside the value. For newer nodes, the times are written
+        // separately.
         _walkWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
         _earlyWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
         _fieldExpiries = isForOldVersions ? null : new HashFieldExpiries();

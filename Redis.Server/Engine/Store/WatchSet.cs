@@ -49,7 +49,9 @@ internal sealed class WatchSet(Action? onChange = null)
         onChange?.Invoke();
     }
 
-    /// <summary>The client has sent a WATCH. It counts as failed until <see cref="OnWatchConfirmed"/>.</summary>
+    /// <summary>
+    /// Records that the client sent a WATCH, which counts as failed until <see cref="OnWatchConfirmed"/>.
+    /// </summary>
     public void OnWatchSent() => _unconfirmed++;
 
     /// <summary>The client's latest WATCH has succeeded.</summary>

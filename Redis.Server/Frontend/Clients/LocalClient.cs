@@ -102,8 +102,8 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
         new AclLogEntry(reason, context, what, UserName, ClientDescription.DescribeWithRunningCommand(connection)));
 
     /// <summary>
-    /// Restores the ACL rules that an error quotes to what the client typed. Passwords in rules are hashed before they
-    /// enter the log, so the error would otherwise quote the hash.
+    /// Rewrites an error so that it quotes ACL rules as the client typed them. Passwords in rules are hashed before
+    /// they enter the log, so the error would otherwise quote the hash.
     /// </summary>
     public string AsTyped(string error)
     {

@@ -76,7 +76,8 @@ internal sealed class SlotPlan
             bool isEnding = _owners[slot] != NoGroup && migrating[slot] != NoGroup;
             _targets[slot] = isEnding ? NoGroup : importing[slot];
 
-            // Without a stable owner, the source owns the slot. Without a source either, the importing group does.
+            // If the slot has no stable owner, the migration's source owns it. If there is no source either, the
+            // importing group owns it.
             _owners[slot] = _owners[slot] != NoGroup ? _owners[slot] : migrating[slot];
             if (_owners[slot] == NoGroup)
                 (_owners[slot], _targets[slot]) = (importing[slot], NoGroup);

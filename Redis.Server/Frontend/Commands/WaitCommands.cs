@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// WAIT and WAITAOF. A write is acknowledged once a majority has it on disk. These commands wait for more copies of
-/// everything that was applied when they were called. They count the replicas that INFO replication lists: the other
-/// Raft members, including learners, and external replicas (Redis servers that replicate from this node).
+/// WAIT and WAITAOF. A write is acknowledged once a majority has it on disk. These commands wait until more replicas
+/// have everything that had been applied at the time of the call. They count the replicas that INFO replication lists:
+/// the other Raft members, including learners, and external replicas (Redis servers that replicate from this node).
 /// </summary>
 internal static class WaitCommands
 {

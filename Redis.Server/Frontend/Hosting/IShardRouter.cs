@@ -44,7 +44,10 @@ internal interface IShardRouter
     /// <summary>Writes another group's reply to the client's oldest unanswered request. Apply thread only.</summary>
     void WriteRelayedReply(RequestStream stream, ClientRequest request, RespWriter reply);
 
-    /// <summary>Ends a client's blocking command at another group; false if it has none. Thread-safe.</summary>
+    /// <summary>
+    /// Unblocks a client whose blocking command waits in another group. Returns false if the client has no such
+    /// command. Thread-safe.
+    /// </summary>
     bool Unblock(RequestStream stream, UnblockReason reason);
 
     /// <summary>Serves a connection on which another node relays its clients' requests.</summary>

@@ -219,10 +219,10 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     /// <summary>
-    /// Whether the request must be checked against up-to-date ACL users. This node decides some requests alone, but may
-    /// not have applied the latest ACL change. These are requests that would get NOPERM, and accepted local commands
-    /// such as AUTH. If the default user is replicated, requests that would get NOAUTH are included too. The handshake
-    /// of another node never waits.
+    /// Whether the request must be checked against up-to-date ACL users. This node may not have applied the latest ACL
+    /// change, which matters for the requests that it decides alone. Those are requests that would get NOPERM, and
+    /// accepted local commands such as AUTH. If the default user is replicated, requests that would get NOAUTH are
+    /// included too. The handshake of another node never waits.
     /// </summary>
     private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
         needsAuth || isDenied
@@ -280,8 +280,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// <summary>
     /// Whether this node may reply READONLY itself. The cluster is read-only during a restore, or while it follows
     /// another Redis. A lagging node may still be replaying a restore that ended long ago, so normally only an
-    /// up-to-date leader refuses a write. Other nodes pass the write on, and it is checked when it is applied. At that
-    /// stage a transaction cannot be refused as a whole, so inside MULTI any node refuses once it has caught up.
+    /// up-to-date leader refuses a write. Other nodes pass the write on, and it is checked when it is applied. That is
+    /// too late to refuse a transaction as a whole. So inside MULTI, any node that has caught up refuses the write
+    /// itself.
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
         client.Transaction.IsOpen

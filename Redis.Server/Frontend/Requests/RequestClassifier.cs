@@ -77,7 +77,7 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             frame = WithOriginalName(command, args, frame);
 
             // A log entry may begin with headers, two of which are encoded like commands. No real command has the name
-            // and arity of such a header, so this check cannot fail.
+            // and arity of such a header, so this exception is never thrown.
             if (!Envelope.IsBareCommand(frame.Span))
                 throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
         }

@@ -68,8 +68,8 @@ internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus conse
     }
 
     /// <summary>
-    /// Ends a subscription request whose client has left (no reply) or has timed out (an error). Returns whether it
-    /// did.
+    /// Ends a subscription request if its client has left or the request has timed out. Only a timeout gets an error
+    /// reply. Returns whether the request was ended.
     /// </summary>
     private bool TryFail(PendingSubscription pending)
     {

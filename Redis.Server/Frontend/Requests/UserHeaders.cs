@@ -50,9 +50,9 @@ internal sealed class UserHeaders(ClientServices services)
     {
         byte[]? own = ForClient(user);
 
-        // The one-byte DefaultUser header means that the users have never changed, so they cannot be stale. isShared
-        // means that the user is replicated through the log. isShared is also set for an unknown user, who therefore
-        // counts as deleted when the entry is applied.
+        // Keep the one-byte DefaultUser header: it means that the users have never changed, so they cannot be stale. In
+        // a full header, isShared marks the user as replicated through the log. An unknown user is marked too, and
+        // therefore counts as deleted when the entry is applied.
         return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
             isShared: services.Users.Replicated.TryFind(user, out _) || services.Users.Find(user) is null);
     }

@@ -4,8 +4,8 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Times each command for the statistics, the slow log and the latency monitor. When commands run back to back, the end
-/// of one is the start of the next, which saves a clock read. Apply thread only.
+/// Times each command for the statistics, the slow log and the latency monitor. When commands run back to back, one
+/// command's end time serves as the next command's start time, which saves a clock read. Apply thread only.
 /// </summary>
 /// <remarks>
 /// Reading the clock takes a measurable share of a GET's time. So when a client pipelines calls of the same fast read

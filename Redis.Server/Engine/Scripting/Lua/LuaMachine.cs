@@ -120,7 +120,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             if (ScriptMemory <= _memoryLimit)
                 return false;
-            // Bytes are pending only if the pause is inside an allocation. Lua has then just collected garbage.
+            // Collect garbage, unless the script paused inside an allocation (PendingBytes is not 0). In that case Lua
+            // has just collected it.
             if (_heap.PendingBytes == 0)
                 _ = LuaApi.lua_gc(_hookThread, LuaApi.CollectAll);
             return ScriptMemory > _memoryLimit;
@@ -173,9 +174,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public void CompleteSetup()
     {
-        // ObjectSpace, the allocator that gives objects the same addresses on every replica, needs generational mode
-        // because that mode frees objects promptly. ObjectSpace exists only on Linux. Also, this way of calling the
-        // variadic lua_gc does not work on every platform.
+        // Generational mode frees objects promptly, which the ObjectSpace allocator needs. Platforms other than Linux
+        // skip the switch: they have no ObjectSpace, and this way of calling the variadic lua_gc is not portable.
         if (!OperatingSystem.IsLinux())
         {
             return;

@@ -167,8 +167,8 @@ internal sealed class HashValue : RedisObject
     }
 
     /// <summary>
-    /// Enumerates the fields that have not expired at <paramref name="now"/>, in insertion order unless some were
-    /// removed.
+    /// Enumerates the fields that have not expired at <paramref name="now"/>. They come in insertion order, unless
+    /// fields have been removed from the hash.
     /// </summary>
     public HashCursor EnumerateFields(long now) =>
         _table == null ? new HashCursor(_pack, _expiry, now) : new HashCursor(_table, _expiry, now);

@@ -20,7 +20,7 @@ internal sealed class QuickList : RedisObject
     private long _packBytes;
 
     // A small list is stored together with its key in one "record", inside a large shared block (RecordArena). This
-    // says whether a node's listpack may still point into that record instead of owning its memory.
+    // flag says whether a node's listpack may still point into that record instead of owning its memory.
     private bool _isInRecord;
 
     /// <summary>Creates an empty list.</summary>

@@ -7,8 +7,8 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>Tracks the Redis replicas (PSYNC clients, not Raft followers) that are connected to this node.</summary>
 /// <remarks>
 /// The replicas receive the feed: the stream of write commands in Redis's replication format. The cluster produces the
-/// feed only until a deadline, the lease, which a log entry sets. While replicas are connected, this node periodically
-/// asks the leader to renew the lease.
+/// feed only while a lease lasts. A log entry sets the lease's deadline. While replicas are connected, this node
+/// periodically asks the leader to renew the lease.
 /// </remarks>
 internal sealed class Replicas : IDisposable
 {

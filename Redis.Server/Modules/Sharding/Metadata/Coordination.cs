@@ -66,8 +66,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     public bool IsGossiping { get => field || context.Version < GroupVersion.OrderedMetadata; private set; }
 
     /// <summary>
-    /// Whether an operator made this group serve slots while it could lack acknowledged changes, and it has not caught
-    /// up with all other groups since. It must not begin an epoch, which would undo those changes everywhere.
+    /// Whether this group may lack acknowledged changes, for example because an operator forced it to serve slots. The
+    /// flag stays set until the group has caught up with all other groups. Meanwhile the group must not begin an epoch,
+    /// because that would undo the missing changes everywhere.
     /// </summary>
     public bool MayBeStale { get; private set; }
 
@@ -183,7 +184,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         }
 
         // Whether the change removes a group or takes all its slots by force. A group whose slots were all migrating
-        // has normally just finished giving them away.
+        // normally does not count, because it has just finished giving them away.
         bool IsSplitOff(ShardGroup group, bool isStale)
         {
             ShardGroup? now = next.Find(next.Successors.GetValueOrDefault(group.Id, group.Id));
@@ -231,8 +232,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         if (!next.IsAfter(own) || (isDelta ? !own.Includes(basis) : own.Lineage != next.Lineage && own != basis))
             return Outdated;
 
-        // REPLACE may have taken this group's slots only in the coordinator's table. The coordinator then acknowledges
-        // changes without this group, which therefore must not take over.
+        // After RAFT.SHARDGROUP REPLACE, this group may still serve slots although it has none in the coordinator's
+        // table. The coordinator then acknowledges changes without waiting for this group, so this group must not take
+        // over as coordinator.
         MayBeStale |= !isAwaited && own.Branch != next.Branch && state.Table!.Own.ServesSlots;
         (_epoch, IsGossiping) = (next, false);
         return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta);
@@ -240,8 +242,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     private void BeginBranch(IEnumerable<MetadataPosition> alsoSuperseded)
     {
-        // If this group has stable slots, a coordinator on the old branch waits for it, and so cannot acknowledge any
-        // change. The new branch may then overwrite even the later positions of the old one.
+        // If this group has stable slots, a coordinator on the old branch must wait for this group, and so cannot
+        // acknowledge any change. The new branch may then overwrite even the changes that the old branch makes later.
         bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
         MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
         BeginEpoch(_ownId, after: 0);

@@ -45,7 +45,10 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     /// <summary>
     /// The buffered messages that follow a message number. The first is returned even if it exceeds the size limit.
     /// </summary>
-    /// <param name="after">The last number that the receiver has; raised if later messages have been dropped.</param>
+    /// <param name="after">
+    /// The number of the last message that the receiver has. If the messages that follow it are no longer buffered,
+    /// this method advances the number past them.
+    /// </param>
     /// <param name="maxBytes">The size at which the batch ends.</param>
     public IReadOnlyList<PublishedMessage> After(ref long after, long maxBytes)
     {

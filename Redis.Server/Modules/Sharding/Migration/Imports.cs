@@ -16,7 +16,10 @@ internal sealed class Imports(CommandContext context, ShardState state)
     private readonly SortedDictionary<int, ImportNumber> _latest = [];
     private readonly ChunkCommands _commands = new(context);
 
-    /// <summary>Replaces the dump of a key that was deleted at the source, and must be deleted here too.</summary>
+    /// <summary>
+    /// The marker that is sent instead of a dump when a key was deleted at the source. The key must be deleted here
+    /// too.
+    /// </summary>
     public static byte[] Deleted { get; } = [];
 
     /// <summary>A value's dump, preceded by its expiry time if it has one.</summary>
