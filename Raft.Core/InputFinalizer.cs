@@ -39,7 +39,8 @@ internal sealed class InputFinalizer(
     }
 
     /// <summary>
-    /// Sends the successor the entries that it lacks and TimeoutNow, and then steps down (thesis, section 3.10).
+    /// Sends the successor its missing entries, followed by TimeoutNow. This server then steps down (thesis, section
+    /// 3.10).
     /// </summary>
     public void StepDownFor(Peer successor, string reason)
     {

@@ -2,7 +2,7 @@ namespace Raft.Core;
 
 /// <summary>
 /// The leader's record of a snapshot transfer to one peer. The peer's "offset" is the number of bytes that it has
-/// received. Each request carries a round number, which the leader increases over time and the peer echoes, so that the
+/// received. Each request carries a round number, which increases over time. The peer echoes that number, so that the
 /// leader can tell new replies from old ones.
 /// </summary>
 internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)

@@ -198,7 +198,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return isRequested;
     }
 
-    /// <summary>Whether this member has synced an entry, and how many others are known to have. Thread-safe.</summary>
+    /// <summary>
+    /// Whether this member has synced an entry, and how many other members are known to have synced it. Thread-safe.
+    /// </summary>
     public (bool IsLocal, int Others) CountCopies(long index)
     {
         (bool IsLocal, int Others) result = default;

@@ -64,7 +64,7 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
         _journal.Load();
     }
 
-    /// <summary>Whether the database already holds an entry, which must then not be applied.</summary>
+    /// <summary>Whether the database already holds an entry. If so, the entry must not be applied again.</summary>
     /// <exception cref="InvalidOperationException">The database holds another entry at that index.</exception>
     public bool Holds(EntryId entry)
     {

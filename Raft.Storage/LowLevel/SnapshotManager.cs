@@ -92,8 +92,8 @@ public sealed class SnapshotManager
     /// <summary>
     /// Returns the index after which a reader outside the cluster, such as an archiver, still needs the entries. These
     /// entries survive compaction while they take at most half of the log's size limit. An automatic snapshot is also
-    /// postponed for them, as for a lagging follower. Beyond those limits they are discarded, so a slow reader never
-    /// fills the disk.
+    /// postponed for them, as for a lagging follower. Both the retention and the postponement are limited, so a slow
+    /// reader never fills the disk.
     /// </summary>
     public Func<long>? RetainAfter { get; set; }
 
@@ -198,7 +198,7 @@ public sealed class SnapshotManager
     {
         long limit = _replica.Disk.LogLimit;
 
-        // If free disk space has lowered the limit below the configured one, allow only a quarter more.
+        // If free disk space has lowered the limit below the configured one, the hard limit is only 25% higher.
         long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferLimitFactor * limit;
         return size > limit && MayRetry()
             && (size > hardLimit || !_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false));
@@ -386,8 +386,8 @@ public sealed class SnapshotManager
         SnapshotId id = snapshot.Id;
         _loop.IsInstallingSnapshot = true;
 
-        // If this node's state differs from the majority's, a snapshot of it that is still being written must not
-        // replace the leader's.
+        // If this node's state differs from the majority's, a local snapshot that is still being written must not
+        // replace the snapshot from the leader.
         Store.IsLocalSnapshotObsolete = _replica.Digests.IsDiverged;
         _format.OnInstallStarted();
         if (id.Size == 0)

@@ -35,8 +35,9 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
     /// <param name="stopRetrying">Prevents further attempts, but lets the current attempt finish.</param>
     /// <param name="cancellation">Prevents further attempts, and aborts the current attempt.</param>
     /// <returns>
-    /// The reply that settles the request, and its sender. If no reply settles it, the status is Retry if a later
-    /// attempt may succeed, and Denied if no address will serve this sender (a wrong password or an unknown host).
+    /// The reply that settles the request, and its sender. Without such a reply, the status is Retry or Denied. Retry
+    /// means that a later attempt may succeed. Denied means that no address will serve this client, because of a wrong
+    /// password or an unknown host.
     /// </returns>
     public async Task<(string From, MembershipReply Reply)> SendAsync(
         IReadOnlyList<string> addresses, CancellationToken stopRetrying, CancellationToken cancellation)
@@ -65,7 +66,7 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
             if (IsSettled(reply))
                 return (address, reply);
 
-            // Keep the latest reply, but never replace a temporary failure with another kind.
+            // Keep the latest reply, except that a transient failure is replaced only by another transient failure.
             if (IsTransient(reply) || !IsTransient(result.Reply))
                 result = (address, reply);
         }

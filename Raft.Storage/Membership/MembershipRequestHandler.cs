@@ -198,8 +198,8 @@ internal sealed class MembershipRequestHandler(
 
     /// <summary>
     /// Handles a join from an address that already belongs to a member. If that member is a disconnected non-voter with
-    /// the requested role, the joining node gets its id. Otherwise the joining node is told to retry. In that case a
-    /// member that no longer responds is presumed to have lost its disk, and is removed.
+    /// the requested role, the joining node gets the member's id. Otherwise the joining node is told to retry, and the
+    /// member is removed if it no longer responds. Such a member is presumed to have lost its disk.
     /// </summary>
     /// <returns>False if there is no such member, or the configuration is still changing.</returns>
     private bool TryTakeOverAddress(MembershipRequest request, Action<MembershipReply> reply)

@@ -32,8 +32,8 @@ public interface IStateMachine<TResult>
     /// node, because its state might have diverged. Default: the exceptions by which parsers reject their input, which
     /// are <see cref="ArgumentException"/>, <see cref="FormatException"/>, <see cref="JsonException"/>,
     /// <see cref="SerializationException"/>, <see cref="EndOfStreamException"/> and <see cref="InvalidDataException"/>.
-    /// Accept fewer types if <see cref="Apply"/> also reads local files, because these exceptions may then occur on one
-    /// node only.
+    /// Treat fewer types as refusals if <see cref="Apply"/> also reads local files, because these exceptions may then
+    /// occur on one node only.
     /// </summary>
     /// <param name="exception">The exception from <see cref="Apply"/>.</param>
     bool IsRefusal(Exception exception) => IsParserException(exception);

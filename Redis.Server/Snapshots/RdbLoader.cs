@@ -7,7 +7,8 @@ namespace Redis.Server;
 
 /// <summary>
 /// Loads an RDB file, at startup or when the leader has sent one. A background thread reads it into a second set of
-/// databases, so the apply loop keeps answering INFO and similar commands, and only swaps the databases at the end.
+/// databases. Meanwhile the apply loop keeps answering INFO and similar commands. At the end, the apply loop swaps in
+/// the new databases.
 /// </summary>
 internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoop, ServerOptions options,
     ILogger logger) : IDisposable

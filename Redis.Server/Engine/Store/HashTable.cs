@@ -25,7 +25,7 @@ internal abstract class HashTable<TItem>
     private const int GrowingStep = 4;
     private const int ShrinkingStep = 16;
 
-    // This object, and the headers of the arrays of chunks and buckets.
+    // The size of this object, plus the headers of the chunk array and the bucket array.
     private const int OverheadBytes = 72 + 2 * ArrayHeader;
     private const int ArrayHeader = 24;
 

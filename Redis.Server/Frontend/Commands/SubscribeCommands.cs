@@ -85,8 +85,8 @@ internal static class SubscribeCommands
     /// </summary>
     private static string? RecheckPermissions(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {
-        // The client may have got in without a password only because this node had not yet applied the entry that set
-        // one.
+        // This node may have admitted the client without a password because it had not yet applied the entry that set
+        // the password.
         if (client.Services.Users.Replicated.LocksOut(client.Session.AdmittedAt))
             return "NOAUTH Authentication required.";
 

@@ -34,8 +34,8 @@ internal interface IExternalReplication
     ReplicationOffsets? Offsets { get; }
 
     /// <summary>
-    /// How many external replicas have acknowledged an offset. With <paramref name="isOnDisk"/>, only those count that
-    /// have also synced it to disk. Thread-safe.
+    /// How many external replicas have acknowledged an offset. With <paramref name="isOnDisk"/>, a replica counts only
+    /// if it has also synced that offset to disk. Thread-safe.
     /// </summary>
     int CountAcknowledged(long offset, bool isOnDisk);
 

@@ -34,8 +34,8 @@ internal sealed class AccessComparison(
     public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, self.ClusterId);
 
     /// <summary>
-    /// The error for a client's reads and writes if the leader requires a password that this node does not, and the
-    /// client has not given it; otherwise null. Thread-safe.
+    /// Returns the error for a client's reads and writes, or null if they are allowed. They are refused if the leader
+    /// requires a password, this node requires none, and the client has not given the leader's password. Thread-safe.
     /// </summary>
     /// <remarks>
     /// This node does not know the leader's password. To verify a client's password, it hashes its own user
@@ -44,9 +44,9 @@ internal sealed class AccessComparison(
     /// </remarks>
     public byte[]? RefusalOf(ClientLogin login)
     {
-        // Nothing is refused in three cases. The leader is no stricter than this node. Or this node requires a password
-        // itself, by default or for this user. Or the user is replicated through the log, and so is the same on all
-        // nodes.
+        // Nothing is refused in three cases: (1) the leader is no stricter than this node; (2) this node requires a
+        // password itself, by default or for this user; (3) the user is replicated through the log, and so is the same
+        // on all nodes.
         if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AuthConfigSummary? leader)
             || !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword
             || (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _)))

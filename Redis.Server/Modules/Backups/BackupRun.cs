@@ -132,8 +132,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     }
 
     /// <summary>
-    /// Waits until the current time gives a backup name that is not in use. A failed backup deletes the file with its
-    /// name, so reusing a name could destroy an earlier backup.
+    /// Waits until the current time gives a backup name that is not in use. When a backup fails, the file of that name
+    /// is deleted, so reusing a name could destroy an earlier backup.
     /// </summary>
     private DateTimeOffset WaitForFreeName(string groupId)
     {

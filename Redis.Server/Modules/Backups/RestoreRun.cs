@@ -164,8 +164,8 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     }
 
     /// <summary>
-    /// Completes the slot migrations that were in progress when the backup was taken. This may fail because the
-    /// restored users reject this tool's credentials; the cluster serves all keys even then.
+    /// Completes the slot migrations that were in progress when the backup was taken. This may fail if this tool's
+    /// credentials match none of the restored users. The cluster serves all keys even then.
     /// </summary>
     private void CompleteMigrations(IReadOnlyList<SlotBatch> moves)
     {

@@ -6,9 +6,10 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The leader's part of the protocol that gives all groups the same metadata: users, functions and scripts (see <see
-/// cref="Coordination"/>). It keeps a connection (messenger) to every other group, which fetches that group's digest
-/// (the versions of its state). It proposes the entries that the digests call for, and delays the reply to a metadata
-/// change until all groups have committed it. Apply thread only, except where documented otherwise.
+/// cref="Coordination"/>). For every other group, the service keeps a messenger: a connection that fetches the group's
+/// digest. A digest lists the versions of a group's state. The service proposes the entries that the digests call for,
+/// and delays the reply to a metadata change until all groups have committed it. Apply thread only, except where
+/// documented otherwise.
 /// </summary>
 internal sealed class MetadataService : IDisposable
 {
@@ -27,7 +28,9 @@ internal sealed class MetadataService : IDisposable
         _state.Changed += () => Array.ForEach(_messengers, messenger => messenger.Wake());
     }
 
-    /// <summary>Whether something waits for the other groups, so that their digests are fetched more often.</summary>
+    /// <summary>
+    /// Whether something is waiting for the other groups. If so, their digests are fetched more often.
+    /// </summary>
     public bool IsUrgent => _state.IsCatchingUp || _waiters.Count > 0;
 
     /// <summary>
@@ -241,8 +244,8 @@ internal sealed class MetadataService : IDisposable
 
     /// <summary>
     /// Lists the groups that have not reached a position and that have slots according to another group's table; null
-    /// if there is none. This group's table can miss such a group: it may have got its first slots under the previous
-    /// coordinator, or an operator may have removed it from this table only.
+    /// if there is none. This group's table may not show such an owner. The owner may have received its first slots
+    /// under the previous coordinator, or an operator may have removed it from this table only.
     /// </summary>
     private string? DescribeNewOwners(MetadataPosition position)
     {
@@ -260,8 +263,9 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>
-    /// Whether this group, which is importing its first slots, has all acknowledged changes, and the coordinator knows
-    /// that it must wait for this group before it acknowledges further changes.
+    /// Whether this group, which is importing its first slots, has joined the metadata protocol. The group must have
+    /// every acknowledged change. Also, the coordinator must know to wait for this group before acknowledging further
+    /// changes.
     /// </summary>
     private bool HasJoined(ShardTable table) => Coordination.IsGossiping
         ? _messengers.All(peer => peer.IsExempt || peer.Digest is { IsGossiping: true })
