@@ -34,7 +34,7 @@ internal sealed class FollowerReads(RaftState state)
 
     /// <summary>
     /// Requests a read index for the waiting reads, unless a request is outstanding. An idle leader sends fewer
-    /// heartbeats, so followers give it a longer timeout (the idle timeout). A read cancels that extension.
+    /// heartbeats, so followers give it a longer timeout (the idle timeout). A read cancels the longer timeout.
     /// </summary>
     public void RequestReadIndex()
     {

@@ -200,7 +200,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     /// <summary>
     /// Before stepping down, sends a peer every entry that it may lack, up to the byte limit for messages in flight.
-    /// Messages in flight are disregarded, because there will be no chance to retransmit.
+    /// Entries that are already in flight are sent again, because there will be no later chance to retransmit them.
     /// </summary>
     public void SendRemainingEntries(Peer peer)
     {
@@ -235,8 +235,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             ? state.Options.IdleHeartbeatInterval : state.Options.HeartbeatInterval;
 
     /// <summary>
-    /// Asks a fully replicated peer of an idle leader to accept the longer heartbeat interval. The peer gets normal
-    /// heartbeats until it agrees.
+    /// If this leader is idle and the peer has all entries, asks the peer to accept the longer heartbeat interval. The
+    /// peer gets normal heartbeats until it agrees.
     /// </summary>
     /// <returns>The interval to request, or zero.</returns>
     private TimeSpan RequestQuiescence(Peer peer)

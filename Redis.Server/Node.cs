@@ -134,10 +134,10 @@ internal sealed class Node : INode
     ];
 
     /// <summary>
-    /// Called when an ACL user has changed. Disconnects the user's subscribers whose channels are no longer permitted,
-    /// because messages are not checked individually. This method also covers a race. After a password is set, this
-    /// node may admit a subscriber or monitor without a password, because the node has not applied that change yet.
-    /// Such a client is disconnected too.
+    /// Called when an ACL user has changed. Disconnects the user's clients that are subscribed to a channel that is no
+    /// longer permitted, because the ACL is not checked for each message. This method also covers a race. After a
+    /// password is set, this node may admit a subscriber or monitor without a password, because the node has not
+    /// applied that change yet. Such a client is disconnected too.
     /// </summary>
     private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {

@@ -85,9 +85,9 @@ internal sealed partial class EpollTransport : Transport
                 int received = Receive(buffer.Span);
                 if (received >= 0)
                 {
-                    // After a short read the socket is empty, and epoll reports the next data. In two other cases, the
-                    // next call must read without waiting. If this read filled the buffer, more data may be waiting. If
-                    // the stream has ended, epoll does not report the end again.
+                    // After a short read the socket is empty, and epoll reports the next data. But if this read filled
+                    // the buffer, more data may be waiting. And if the stream has ended, epoll does not report the end
+                    // again. In both cases, the next call must read without waiting.
                     if (received == buffer.Length || _hasEnded)
                         _readable.Set();
 

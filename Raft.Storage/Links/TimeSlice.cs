@@ -18,9 +18,9 @@ internal struct TimeSlice
     /// Completes synchronously while the slice lasts. Once it has expired, yields to the thread pool.
     /// </summary>
     /// <param name="unread">
-    /// The bytes that wait to be processed. With 0, the slice does not start, because idle time must not count.
-    /// Otherwise an idle connection would yield just as its next request arrives, and other connections would overtake
-    /// it.
+    /// The bytes that wait to be processed. If there are none, the slice does not start, because idle time must not
+    /// count. If it did count, an idle connection would yield just as its next request arrives, and other connections
+    /// would overtake it.
     /// </param>
     public ValueTask YieldIfExpiredAsync(int unread) =>
         unread == 0 ? ValueTask.CompletedTask : YieldIfExpiredAsync(unread, Platform.TickCount);

@@ -16,8 +16,8 @@ public sealed class StallTimer(TimeProvider time)
     // sockets. A gap therefore counts for at most 1/MinTicks of the timeout.
     private const int MinTicks = 4;
 
-    // One element for each sample that saw new items: the value of _elapsed then, and the newest item's number. Cleared
-    // whenever an item completes, which restarts all timeouts.
+    // Each sample that sees new items adds an element, which holds the time (by the _elapsed clock) and the newest
+    // item's number. The samples are cleared whenever an item completes, which restarts all timeouts.
     private readonly Queue<(double SeenAt, long Item)> _samples = new();
     private long _completed;
     private long _newest;

@@ -33,8 +33,8 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The seed addresses, for a node whose <see cref="Directory"/> is empty. To bootstrap a cluster, give all initial
-    /// nodes the same list of all their addresses; it starts once all are up. To join one, list existing members only.
-    /// Default: empty, which bootstraps a single-node cluster.
+    /// nodes the same list of all their addresses. The cluster starts once all those nodes are up. To join a cluster,
+    /// list existing members only. Default: empty, which bootstraps a single-node cluster.
     /// </summary>
     public IReadOnlyList<string> Members { get; init; } = [];
 
@@ -81,8 +81,8 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The endpoint to listen on. Default: the port of <see cref="Address"/>, on the IP address that its host resolves
-    /// to. On Debian, the machine's own name resolves to a loopback address; with such a host, the node listens on all
-    /// addresses.
+    /// to. On Debian, the machine's own name resolves to a loopback address. If such a name is the host, the node
+    /// listens on all addresses.
     /// </summary>
     public IPEndPoint? Listen { get; init; }
 

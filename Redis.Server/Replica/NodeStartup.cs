@@ -97,8 +97,8 @@ internal sealed class NodeStartup(
         {
             ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
-            // A crash may have interrupted INIT, the bootstrap of a cluster. Its import of a Redis's data may be
-            // repeated as long as the log has no writes and no other member.
+            // A crash may have interrupted INIT, the bootstrap of a cluster. INIT's import of existing Redis data may
+            // be repeated as long as the log contains no writes and names no other member.
             bool mayImport = ClusterBootstrap.MayImport(log);
             bool hasData = files.Snapshots.Exists
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));

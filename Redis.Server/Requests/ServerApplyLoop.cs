@@ -288,8 +288,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         {
             // This EXEC did not run, because the replicas could not tell whether its watched keys had changed. Up to
             // this entry, only this node (the client's node) has tracked the keys, but all nodes track them from now
-            // on. If this node has seen no change, it proposes the EXEC again, and every replica can decide that
-            // attempt. Otherwise the EXEC is aborted.
+            // on. If this node has seen no change, it proposes the EXEC again, and every replica can then check the
+            // keys itself. If this node has seen a change, the EXEC is aborted.
             write.Assert(write.CarriesWatches, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Why the ACL denied a request. If several selectors deny it, the highest value is reported, because that selector
-/// came closest to allowing it.
+/// Why the ACL denied a request. If several selectors deny it, the reason with the highest value is reported, because
+/// the selector with that reason came closest to allowing the request.
 /// </summary>
 internal enum AclReason
 {

@@ -103,8 +103,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// Records XNACK. Redis 7.0 lacks that command, so XCLAIM first resets the delivery time to 0, which lets any
-    /// consumer claim the stream entry. A script then runs XNACK on the replicas that support it.
+    /// Records XNACK. Redis 7.0 lacks that command, so an XCLAIM is recorded first. It resets the delivery time to 0,
+    /// which lets any consumer claim the stream entry. A script is recorded next, which runs XNACK on the replicas that
+    /// support that command.
     /// </summary>
     public void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveries)

@@ -4,9 +4,8 @@ namespace Redis.Server.Engine;
 /// <remarks>
 /// <para>
 /// A client that loses its connection or times out cannot know whether its write was committed, and a plain retry could
-/// apply it twice. With a token, every node stores the reply to the first execution in the replicated state, so a retry
-/// through any node gets that reply without executing again, until the retention time (the once-retention option) has
-/// passed.
+/// apply it twice. With a token, every node stores the first execution's reply in the replicated state. A retry through
+/// any node gets that reply and is not executed. The once-retention option sets how long the reply is kept.
 /// </para>
 /// <para>
 /// The caller first checks <see cref="TryReplyToDuplicate"/>, and runs a new request between <see cref="Begin"/> and

@@ -44,7 +44,7 @@ internal static class OnceRules
     }
 
     /// <summary>
-    /// Whether a command changes data or membership although it runs on the receiving node, not from a log entry of its
+    /// Whether a command changes data or membership but is run by the node that receives it, without a log entry of its
     /// own. Such a command cannot have a token, because no log entry would record the token.
     /// </summary>
     private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local

@@ -3,12 +3,13 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Backpressure for writes: while too many bytes wait to be committed, no client is read from, so that requests wait in
-/// the socket buffers instead of this process's memory. Updated under the consensus lock; any thread may wait.
+/// Backpressure for writes: while too many bytes wait to be committed, the server stops reading from clients. Their
+/// requests then wait in the socket buffers instead of this process's memory. Updated under the consensus lock; any
+/// thread may wait.
 /// </summary>
 /// <remarks>
-/// The wait has a deadline. If the backlog has not shrunk for raft.proxy-response-timeout, clients are read from again
-/// and their writes are refused, so that reads and administrative commands get through.
+/// The wait has a deadline. If the backlog has not shrunk for raft.proxy-response-timeout, the server resumes reading
+/// from clients but refuses their writes, so that read commands and administrative commands get through.
 /// </remarks>
 internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider time)
 {

@@ -30,8 +30,9 @@ internal sealed class BackupCatalog
         _all.ForEach(Assign);
 
         // Each file name holds one group id. The Assign method sorts the backups into clusters by that id, and reads
-        // only the newest manifest for each id. If that group was removed at some point, one cluster now appears as
-        // two. The oldest manifest may still list the removed group, so read it too and merge such clusters.
+        // only the newest manifest for each id. If a group that appears in file names was later removed, one cluster
+        // now looks like two. A cluster's oldest manifest may still list the removed group, so read that manifest too
+        // and merge such clusters.
         foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
         {
             if (oldest.Summary is { } summary)
@@ -166,8 +167,8 @@ internal sealed class BackupCatalog
         if (remaining is [var only])
             return only;
 
-        // If another cluster's backups ended before the target's began, that cluster may be a lost one that the target
-        // is meant to replace, and the operator must choose. Otherwise use the target's own backups.
+        // If another cluster's backups ended before the target's began, that cluster may have been lost, and the target
+        // may be its replacement. The operator must then choose. Otherwise use the target's own backups.
         if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
             return own;
 

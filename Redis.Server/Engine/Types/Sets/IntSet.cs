@@ -129,7 +129,7 @@ internal struct IntSet
     }
 
     /// <summary>
-    /// If the intset lies in a shared array, where its offset is always positive, moves it to its own array.
+    /// Moves the intset to its own array if it lies in a shared one. An offset in a shared array is always positive.
     /// </summary>
     public void Detach()
     {

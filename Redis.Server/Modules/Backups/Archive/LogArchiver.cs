@@ -205,8 +205,8 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
 
     /// <summary>
     /// Returns the entry after which archiving continues, normally the checkpoint. The store's files may end before the
-    /// checkpoint, if backup-to has changed or differs between nodes. Then archiving restarts at the first entry, or
-    /// with a base snapshot if that entry has been compacted.
+    /// checkpoint, if backup-to has changed or differs between nodes. Archiving then restarts at the beginning of the
+    /// log, or with a base snapshot if the log has been compacted.
     /// </summary>
     private LogPoint FindStart(IBackupStore store)
     {

@@ -156,8 +156,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
         if (!IsFresh || untilNextDigest <= TimeSpan.Zero)
             return CallAsync(client, DigestRequest, reply => OnDigest(reply, refreshNumber));
 
-        // A messenger briefly outlives the removal of its group from the table. Send it no metadata then: the removal
-        // may have begun a new branch of the metadata history, which excludes that group.
+        // A messenger briefly outlives the removal of its group from the table. Send no metadata to a removed group:
+        // the removal may have begun a new branch of the metadata history that excludes the group.
         if (_sentChanges != _state.Changes && _state.Table is { } table && table.Find(group) is not null
             && (SendTable(client, table) ?? (_state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table)))
                 is { } sending)
@@ -177,7 +177,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
 
     private Task OnDigest(RespReply reply, long refreshNumber)
     {
-        // Release 0.2.0 sends no digest with raft.external-sharding.
+        // A group that runs release 0.2.0 sends no digest if raft.external-sharding is set.
         GroupDigest digest = reply.IsFromNonLeader ? throw new IOException(reply.Text)
             : reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
         if (digest.Group != group)
@@ -246,8 +246,9 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             return null;
 
         // A group with an unrelated history (lineage) is joining. Merge its users, functions and scripts into this
-        // group's before overwriting them. Two kinds of group are not merged, because their items are outdated: a
-        // restored group, and a former member that ran release 0.2.0. The latter could bring back deleted users.
+        // group's metadata before overwriting the joining group's copies. Two kinds of group are not merged, because
+        // their items are outdated: a restored group, and a former member that ran release 0.2.0. The latter could
+        // bring back deleted users.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
             if (!table.Own.ServesSlots && table.AssignedSlotCount > 0)

@@ -34,8 +34,8 @@ internal sealed class KeyMigration(
     private const int BatchKeys = 1000;
 
     // An import times out, and its keys are unlocked, after LockMilliseconds plus the transfer time at
-    // MinBytesPerMillisecond. On a slow network, TimeoutFactor times the last import's duration replaces
-    // LockMilliseconds. A migration fails after MaxTimeouts consecutive timeouts.
+    // MinBytesPerMillisecond. On a slow network, LockMilliseconds is replaced by the last import's duration multiplied
+    // by TimeoutFactor. A migration fails after MaxTimeouts consecutive timeouts.
     private const int LockMilliseconds = 60;
     private const int MinBytesPerMillisecond = 10_000;
     private const int TimeoutFactor = 3;
@@ -156,8 +156,8 @@ internal sealed class KeyMigration(
 
     /// <summary>
     /// Copies a large value while clients use it, and locks it only for the last changes. Returns null if this attempt
-    /// fails and the caller should try again: for example, the value cannot be split, was replaced here, or its partial
-    /// copy was deleted in the target group.
+    /// fails and the caller should try again. That happens, for example, if the value cannot be split, if it was
+    /// replaced in this group, or if the target group deleted the partial copy.
     /// </summary>
     private async Task<ImportOutcome?> CopyAsync(ImportLink link, ShardGroup target, byte[] key)
     {
@@ -282,7 +282,7 @@ internal sealed class KeyMigration(
         bool isCommitted = await proposals.RunAsync(lastEntry, _ => OnUnlocked(outcome.IsImported ? keys.Count : 0))
             .ConfigureAwait(false) is null;
 
-        // If that entry was not committed, the next leader's first entry unlocks the keys.
+        // If the Moved or Release entry was not committed, the next leader's first entry unlocks the keys.
         return isCommitted || !outcome.IsImported ? outcome : ImportOutcome.Refused($"{UnlockError} (not leader)");
 
         void OnLocked(EntryId entry)
