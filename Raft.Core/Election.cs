@@ -40,8 +40,8 @@ internal sealed class Election
         bool isAlone = state.IsVoter && state.Configuration.Members.Count(member => member.IsVoter) == 1;
 
         // With lease reads, a leader may hold a lease that this server granted before it restarted. This server
-        // therefore neither votes nor campaigns for one election timeout. That applies even to a sole voter if it ever
-        // had a peer, because the lease may belong to a leader that has since removed itself from the cluster.
+        // therefore neither votes nor campaigns for one election timeout. Even a sole voter waits if it ever had a
+        // peer, because the lease may belong to a leader that has since removed itself from the cluster.
         bool hadPeers = state.Configuration.UsedIds.Count > 1;
         _refuseUntil = state.Options.LeaseReads && (!isAlone || hadPeers)
             ? state.Options.ElectionTimeout : TimeSpan.Zero;
@@ -91,8 +91,8 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// Starts a pre-vote unless leader stickiness forbids it. Stickiness restricts voting, and it applies here because
-    /// a candidate votes for itself.
+    /// Starts a pre-vote unless leader stickiness forbids it. Stickiness forbids voting, so it also forbids
+    /// campaigning: a candidate votes for itself.
     /// </summary>
     public void PreVoteUnlessSticky(string reason)
     {
@@ -155,7 +155,7 @@ internal sealed class Election
             _state.Callbacks.Send(
                 from, new VoteReply(wouldGrant ? request.Term : _state.Term, IsPreVote: true, wouldGrant,
                     _state.StoreId));
-            // The request may also change this server's own plans. In the last case below, the sender refused our
+            // The request may also affect when this server campaigns. In the last case below, the sender refused our
             // pre-vote earlier, but has now lost contact with the leader too. The sender's log is too old to get our
             // vote, so we repeat our own pre-vote.
             if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)

@@ -9,10 +9,10 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// Each proposal carries an id (session and sequence number), which also appears in its log entry. Proposals travel in
 /// batches called frames. Frames can be lost with a connection, so unresolved proposals are resent from the oldest on,
-/// and the leader drops duplicates (<see cref="ProposalDeduplicator"/>). They go to a new leader only after an entry of
-/// a later term is applied, which proves that the old leader's copies will never commit
-/// (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause, and each proposal is applied at most
-/// once and in order.
+/// and the leader drops duplicates (<see cref="ProposalDeduplicator"/>). Unresolved proposals go to a new leader only
+/// after this member has applied an entry of a later term. That entry proves that the old leader's copies will never
+/// commit (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause, and each proposal is applied
+/// at most once and in order.
 /// <para>
 /// A deposed leader uses the same mechanism to resolve the entries that it had appended. A leader also queues new
 /// proposals here if it cannot append them at once, or if proposals that it forwarded as a follower are still
@@ -302,7 +302,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             ForwardedEntry entry = new(next.Payload, condition);
             bool isLarge = entry.Payload.Length > link.LargeProposalBytes;
             if (isLarge && _proposals.AnySent)
-                break; // it takes another connection, and must not overtake the proposals in flight
+                break; // a large proposal uses a separate connection, and must not overtake those in flight
 
             if (length > 0 && length + ForwardingCodec.LengthOf(entry) > FrameBytes)
             {

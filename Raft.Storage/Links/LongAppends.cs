@@ -52,8 +52,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (PeerCodec.LengthOf(message) < minLargeBytes)
             return message;
 
-        // Open a new lane if there is no usable one. Also do so if a large append is still in flight here: Raft has
-        // then changed its term or gone back to earlier entries.
+        // Open a new lane if there is no usable one. Also replace the lane if an earlier large append is still in
+        // flight. At this point, that means that Raft has changed its term or gone back to earlier entries.
         if (IsInFlight || _lane is not { HasEnded: false })
         {
             _lane?.Dispose(); // its queued frames are obsolete

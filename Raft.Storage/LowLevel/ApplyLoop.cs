@@ -61,8 +61,8 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>
     /// Whether a snapshot from the leader is replacing the state. No read may run meanwhile. Early in the installation,
-    /// a read would see incomplete state. Later, it could see writes that were submitted after the read itself.
-    /// Readable only on the loop.
+    /// a read would see incomplete state. Later in the installation, a read could see writes that were submitted after
+    /// the read itself. Readable only on the loop.
     /// </summary>
     public bool IsInstallingSnapshot { get; internal set; }
 

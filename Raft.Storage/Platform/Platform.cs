@@ -86,8 +86,8 @@ public static class Platform
     }
 
     /// <summary>
-    /// Wraps a task that has several awaiters; each awaiter calls this. The runtime would continue all awaiters but the
-    /// first on the thread pool, outside a simulator's control. In production, returns the task itself.
+    /// Wraps a task that has several awaiters; each awaiter calls this. Without the wrapper, every awaiter except the
+    /// first would continue on the thread pool, outside a simulator's control. In production, returns the task itself.
     /// </summary>
     public static Task<T> Share<T>(Task<T> task) => Simulation?.Intercept(task) ?? task;
 

@@ -6,7 +6,8 @@ namespace Raft.Storage.LowLevel;
 /// <summary>
 /// Re-reads a replica's metadata, log and snapshot in the background, and replaces damaged files. A running node hardly
 /// reads its files, so without scrubbing, damage would show only at the next start. By then the state in memory, from
-/// which the files could be rewritten, is gone. After a power failure, that could hit a majority of nodes at once.
+/// which the files could be rewritten, is gone. After a power failure, a majority of nodes could discover damage at the
+/// same time.
 /// </summary>
 /// <remarks>
 /// A pass reads all files once, in slices of about 1 MiB. Slices run on the thread pool, one at a time and without the

@@ -21,8 +21,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private const byte TickKind = 2;
     private const byte SnapshotFormat = 1;
 
-    // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for it
-    // blocks all requests, so the size is limited. This many bytes take a few milliseconds.
+    // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for a
+    // digest blocks all requests, so the size is limited. Serializing this many bytes takes a few milliseconds.
     private const int MaxMutableDigestBytes = 1024 * 1024;
 
     private readonly IRaftSerializer _serializer;

@@ -74,8 +74,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     public int PendingEntryCount => Replica.PendingCount;
 
     /// <summary>
-    /// Identifies this run of the node's process. It is part of each proposal id, by which a retried proposal is
-    /// recognized (<see cref="ProposalIdPayload"/>).
+    /// Identifies this run of the node's process. It is part of each proposal's id, which is used to recognize a
+    /// retried proposal (<see cref="ProposalIdPayload"/>).
     /// </summary>
     public long Session => Replica.Session;
 
@@ -289,8 +289,8 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
 
     /// <summary>
     /// Holds requests back until this node has applied what is committed. Until then the node's ACL users and its group
-    /// version (the feature level that all members of the Raft group support) are out of date. If no leader is found in
-    /// time, requests are released, and the catch-up starts again once a leader is known.
+    /// version are out of date. The group version is the feature level that all members of the Raft group support. If
+    /// no leader is found in time, requests are released, and the catch-up starts again once a leader is known.
     /// </summary>
     private void CatchUpAfterStart() => ReadBarrierAcrossElections(isCaughtUp =>
     {

@@ -130,8 +130,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
 
     /// <summary>
     /// Only a log entry can end a blocked command, so without a working leader clients would wait forever. This method
-    /// sends a client an error if this node has had no leader for the duration of raft.proxy-response-timeout. It also
-    /// does so if the command is still blocked that long after its own timeout. The client can then try another node.
+    /// sends a blocked client an error in two cases: this node has no leader, or the client's command is still blocked
+    /// after its timeout. Either condition must have lasted for raft.proxy-response-timeout. The client can then try
+    /// another node.
     /// </summary>
     private void AbandonStalledWaits(bool isCutOff)
     {

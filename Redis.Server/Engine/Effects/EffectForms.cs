@@ -157,8 +157,8 @@ internal static class EffectForms
         ["function|restore"] = EffectForm.AlwaysVerbatim,
     }.ToFrozenDictionary();
 
-    // The replication stream must be identical on all nodes. These forms therefore override Forms only once the group
-    // version (the feature level that all members support) has reached GroupVersion.RedisTieOrder.
+    // The replication stream must be identical on all nodes. The entries of this table therefore override the Forms
+    // table only once all members support the feature level GroupVersion.RedisTieOrder.
     private static readonly FrozenDictionary<string, EffectForm> LaterForms = new Dictionary<string, EffectForm>
     {
         ["sort"] = EffectForm.Stored,

@@ -11,8 +11,8 @@ namespace Redis.Server.Engine;
 internal readonly struct RedisValue
 {
     // For an integer, _bits is the value. For a string, bits 0-31 hold the length, bit 32 marks Redis's raw encoding,
-    // and the higher bits hold the offset in the array. The offset is positive in a record, and 0 in the string's own
-    // buffer.
+    // and the higher bits hold the offset in the array. The offset is positive if the string lies in a record, and 0 if
+    // the string has its own buffer.
     private const long RawFlag = 1L << 32;
     private const int OffsetShift = 33;
 

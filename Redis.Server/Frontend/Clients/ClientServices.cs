@@ -124,8 +124,8 @@ internal sealed class ClientServices
     {
         session.IsAuthenticated = Users.AllowsAnonymous;
 
-        // Record the time by the leader's clock. If this node lags and a password was already required at that time,
-        // the connection is logged out later.
+        // Record the time of this login by the leader's clock. This node may lag behind the leader. If it later learns
+        // that a password was already required at that time, it logs the connection out.
         session.AdmittedAt = session.IsAuthenticated && ReplicatesUsers ? Host.ReadTime() : 0;
     }
 

@@ -98,7 +98,8 @@ internal sealed class ClientConnection
 
     /// <summary>
     /// Whether the timeout option may disconnect the client for being idle. A client that waits for the server is
-    /// exempt. The exemption ends if its requests are held back because it fails to read its replies.
+    /// exempt. The exemption does not cover a client whose requests are held back because it is not reading its
+    /// replies.
     /// </summary>
     public bool MayTimeOut =>
         (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsPaused && _peer is null

@@ -24,7 +24,7 @@ internal sealed record MetadataPosition(
 {
     public static MetadataPosition None { get; } = new("", "", 0, "", 0, "");
 
-    /// <summary>For each branch that this one replaces, the last position that it may overwrite.</summary>
+    /// <summary>The last position of each replaced branch that this branch may overwrite.</summary>
     public IReadOnlyList<MetadataPosition> Superseded { get; init; } = [];
 
     /// <summary>Whether an epoch has begun.</summary>
@@ -36,10 +36,10 @@ internal sealed record MetadataPosition(
     public bool IsSameEpoch(MetadataPosition other) =>
         Branch == other.Branch && Epoch == other.Epoch && Author == other.Author;
 
-    /// <summary>Whether a group at this position has every change up to the other one.</summary>
+    /// <summary>Whether a group at this position has every change up to the other position.</summary>
     public bool Includes(MetadataPosition other) => IsSameEpoch(other) && Version >= other.Version;
 
-    /// <summary>Whether a group at this position may overwrite the metadata of a group at the other one.</summary>
+    /// <summary>Whether a group at this position may overwrite the metadata of a group at the other position.</summary>
     public bool IsAfter(MetadataPosition other) => IsOnOtherBranch(other)
         ? Superseded.Any(last => last.Branch == other.Branch && !other.IsAfter(last))
         : IsOrdered && (IsSameEpoch(other) ? Version > other.Version

@@ -2,7 +2,7 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Copies a large value to another group while clients keep using it: first the value in chunks, then the commands that
-/// have changed it since. The key is locked only for the last of those commands. Apply thread only.
+/// have changed it since. The key is locked only while the final batch of commands is sent. Apply thread only.
 /// </summary>
 internal sealed class LiveCopy : IDisposable
 {
@@ -130,9 +130,10 @@ internal sealed class LiveCopy : IDisposable
         if (!isNamed)
             return false;
 
-        // A command that replaces a string (for which _value is null) breaks the copy, because it may set an expiry
-        // time. The target's copy could then expire early, and the next replayed command would recreate it with the
-        // wrong content. Commands that only set the expiry time are not queued, because Last sends the final one.
+        // _value is null if the key holds a string. A command that replaces the string breaks the copy, because the
+        // command may also set an expiry time. The target's copy could then expire early, and the next replayed command
+        // would recreate it with the wrong content. Commands that only set the expiry time are not queued, because the
+        // method Last sends the final expiry time.
         bool setsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
         IsBroken |=
             _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry);

@@ -11,7 +11,7 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identity, ServerOptions options,
     ShardState shards, IApplyLoop applyLoop, ProxyCounters counters, ILogger logger) : IDisposable
 {
-    // Clients are not read from while more bytes than this wait to be sent to a group.
+    // Reading from clients pauses while the bytes waiting to be sent to a group exceed this limit.
     private const int MaxWaitingBytes = 32 * 1024 * 1024;
 
     private readonly Lock _lock = new();

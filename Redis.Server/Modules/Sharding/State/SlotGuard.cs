@@ -13,9 +13,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
 
     /// <summary>
-    /// Refuses a change of users, functions or scripts outside the coordinator, the group that orders such changes.
-    /// <see cref="Redirections"/> then forwards the request to the coordinator, so a client sees this error only if
-    /// forwarding fails.
+    /// The error for a change of users, functions or scripts in a group that is not the coordinator. The coordinator is
+    /// the group that orders such changes. <see cref="Redirections"/> forwards a refused request to the coordinator, so
+    /// a client sees this error only if forwarding fails.
     /// </summary>
     public const string ForCoordinator =
         "CLUSTERDOWN The coordinator of the shard groups cannot be reached: see RAFT.SHARDGROUP COORDINATOR";
@@ -40,7 +40,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private bool _writesLockedKey;
     private CommandKinds _kinds;
 
-    /// <summary>The kinds of commands in a request. Data is the ACL categories keyspace and scripting.</summary>
+    /// <summary>The kinds of commands in a request. Data means the ACL categories @keyspace and @scripting.</summary>
     [Flags]
     private enum CommandKinds : byte
     {

@@ -16,7 +16,7 @@ internal static class TableMerge
 
     /// <summary>
     /// RAFT.SHARDGROUP REPLACE: accepts all owners in the given table. A slot gets the new version if its owners change
-    /// and this group is one of them, before or after the change.
+    /// and this group is an old or a new owner.
     /// </summary>
     public static ShardTable Force(ShardTable known, ShardTable given, long version) => Combine(given, given, slot =>
         (false, !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot))
@@ -54,8 +54,8 @@ internal static class TableMerge
         return !IsAhead(received, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
             : Combine(known, received, slot =>
             {
-                // A slot that this group serves never newPlace unassigned: the group keeps the slot, and raises its
-                // version.
+                // A merge never unassigns a slot that this group serves. If the received table shows no owner, the
+                // group keeps the slot and raises the slot's version.
                 long version = received.VersionOf(slot);
                 return version <= known.VersionOf(slot) ? (false, known.VersionOf(slot))
                     : received.Serving(slot) is null && known.Serves(slot) ? (false, version + 1) : (true, version);
