@@ -9,8 +9,8 @@ namespace Raft.Core;
 /// <param name="Address">The member's address; only the transport interprets it.</param>
 /// <param name="StoreId">
 /// The id of the member's disk (<see cref="RaftRestart.StoreId"/>) when it was promoted to voter; 0 until then. A voter
-/// whose disk was wiped has a different store id, and neither votes nor counts until it is removed and added under a
-/// new id.
+/// whose disk was wiped has a different store id. It neither votes nor counts towards a quorum until it is removed and
+/// added under a new node id.
 /// </param>
 public sealed record Member(int Id, bool IsVoter, string Address, long StoreId = 0)
 {

@@ -36,8 +36,8 @@ public readonly record struct AppendRequest(
     long Term, int Leader, EntryId Previous, long Committed, long Round, ReadOnlyMemory<LogEntry> Entries)
 {
     /// <summary>
-    /// The last entry that the follower is known to have acknowledged, or <see cref="EntryId.None"/> if unknown. A
-    /// follower that lacks it was restored from an older copy of its data.
+    /// The last entry that the follower is known to have acknowledged, or <see cref="EntryId.None"/> if unknown. If the
+    /// follower lacks this entry, the follower must have been restored from an older copy of its data.
     /// </summary>
     public EntryId Acknowledged { get; init; }
 

@@ -38,9 +38,10 @@ internal enum RecordKind : byte
 }
 
 /// <summary>
-/// The header of a record, which the payload follows. Its fields are little-endian: a CRC-32C (of the rest of the
-/// header and the payload, seeded with a salt that each segment has), the payload length, the record's own position,
-/// the position up to which the log was durable when the record was written, term, index, time and kind.
+/// The header of a record, which the payload follows. Its fields are little-endian: CRC-32C, payload length, the
+/// record's own position, durable position, term, index, time and kind. The CRC covers the rest of the header and the
+/// payload, and is seeded with the segment's salt. The durable position tells how far the log was durable when the
+/// record was written.
 /// </summary>
 /// <remarks>
 /// <see cref="Durable"/> lets recovery distinguish corruption from a torn tail. A power failure may persist a later

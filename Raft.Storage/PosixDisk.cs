@@ -142,7 +142,8 @@ public sealed class PosixDisk : IDisk
 
         public void EvictFromCache(long offset, long length)
         {
-            // A length of 0 would mean the whole file, and a 32-bit libc takes narrower offsets.
+            // Skip the call for a length of 0, which would mean "to the end of the file". Also skip it in a 32-bit
+            // process, whose libc takes narrower offsets.
             if (OperatingSystem.IsLinux() && Environment.Is64BitProcess && length > 0)
                 _ = LibC.Advise(handle, offset, length, LibC.DoNotNeed);
         }

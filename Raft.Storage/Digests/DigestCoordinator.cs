@@ -28,7 +28,8 @@ internal sealed class DigestCoordinator(
     private long _endedAt = replica.Time.Milliseconds();
     private long _pause;
 
-    // The index of the last comparison. Periodic comparisons are skipped while the log still ends there; 0 forces one.
+    // The log index of the last comparison. Periodic comparisons are skipped while the log still ends at this index.
+    // The value 0 forces a comparison.
     private long _comparedIndex;
     private bool _isComparisonRequested;
 
@@ -53,7 +54,7 @@ internal sealed class DigestCoordinator(
     }
 
     /// <summary>
-    /// Records a member's reply, which may be the leader's own. A null digest means that it has none to offer.
+    /// Records a member's reply, which may be the leader's own. The digest is null if the member cannot provide it.
     /// </summary>
     public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest)
     {

@@ -14,8 +14,8 @@ public readonly record struct ComputedDigest(long Version, UInt128 Value, TimeSp
 public interface IDigestSource
 {
     /// <summary>
-    /// Whether all members run a release that compares digests (0.3.0 or later). An older one would close the
-    /// connection. Read under the consensus lock.
+    /// Whether all members run a release that compares digests (0.3.0 or later). An older member would close the
+    /// connection if it were asked for a digest. Read under the consensus lock.
     /// </summary>
     bool IsSupportedByAll { get; }
 

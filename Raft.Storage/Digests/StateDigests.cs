@@ -170,7 +170,10 @@ public sealed class StateDigests
         }
     }
 
-    /// <summary>Handles the leader's request for the digest at a log index. A null reply declines it.</summary>
+    /// <summary>
+    /// Handles the leader's request for the digest at a log index. To decline the request, this member replies with a
+    /// null digest.
+    /// </summary>
     internal void OnRequest(RaftServer server, int leader, long index)
     {
         // A comparison has begun, so the pending CompareAsync calls now wait for its verdict.

@@ -12,9 +12,9 @@ public static class RaftServiceCollectionExtensions
 {
     /// <summary>
     /// Adds a node: <c>services.AddRaftNode&lt;Counter, long&gt;().BindConfiguration("Raft")</c>. The container
-    /// provides it as <see cref="IRaftNode{TResult}"/>, and its state machine by its own type; both are singletons.
-    /// Calls on the node wait until the host starts. Other hosted services can use the node during their own start and
-    /// stop, regardless of the order of registration.
+    /// provides the node as <see cref="IRaftNode{TResult}"/>, and the state machine as <c>TStateMachine</c>. Both are
+    /// singletons. Calls on the node wait until the host starts. Other hosted services can use the node during their
+    /// own start and stop, regardless of the order of registration.
     /// </summary>
     /// <typeparam name="TStateMachine">The state machine. The container creates it, unless it is already
     /// registered.</typeparam>

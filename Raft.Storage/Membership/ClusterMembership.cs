@@ -92,8 +92,8 @@ public sealed class ClusterMembership : IDisposable
     public NodeReadiness Readiness => _readiness.Check();
 
     /// <summary>
-    /// The addresses that the seeds (the contact addresses that the operator has configured) resolve to. Members that
-    /// have moved may be found there.
+    /// The resolved addresses of the seeds. Seeds are the contact addresses that the operator has configured. A member
+    /// that has moved may be found at one of the resolved addresses.
     /// </summary>
     public IReadOnlyList<string> SeedAddresses => _seeds.Latest();
 
@@ -191,9 +191,9 @@ public sealed class ClusterMembership : IDisposable
     public void ArchiveRemovedNode() => _removal.ArchiveFiles();
 
     /// <summary>
-    /// After a failed start, decides whether the node may discard its files and join again. That requires that the
-    /// files are damaged, and that one of the seeds stays the leader while this node is down. Such a leader proves that
-    /// the other members form a majority. If the result is true, call <see cref="ArchiveDamagedNode"/> and start anew.
+    /// After a failed start, decides whether the node may discard its files and join again. It may do so only if the
+    /// files are damaged and one of the seeds stays the leader while this node is down. Such a leader proves that the
+    /// other members form a majority. If the result is true, call <see cref="ArchiveDamagedNode"/> and start anew.
     /// </summary>
     /// <param name="failure">What ended the start. Raft must not be running.</param>
     /// <param name="leaderTimeout">How long a leader stays the leader without hearing from a majority.</param>

@@ -55,8 +55,8 @@ public sealed record MembershipOptions
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The time limit of a best-effort request, such as notifying a removed member. It is also the grace period of a
-    /// join request after its caller has cancelled it.
+    /// The time limit of a best-effort request, such as notifying a removed member. When a caller cancels a join, a
+    /// request that is already in flight also gets this much time to finish.
     /// </summary>
     public TimeSpan ResponseTimeout { get; init; } = TimeSpan.FromSeconds(1);
 

@@ -146,8 +146,8 @@ internal sealed class NodeMember
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within
     /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>. The result NotLeader means
-    /// "retry later". It is returned while this node awaits a snapshot, and for an escaped payload until the cluster's
-    /// protocol allows escapes.
+    /// "retry later". It is returned while this node awaits a snapshot. It is also returned for an escaped payload if
+    /// the cluster's protocol does not allow escapes yet.
     /// </summary>
     /// <param name="server">The server that the callback was given.</param>
     /// <param name="payload">The entry. The caller must not modify it afterwards.</param>

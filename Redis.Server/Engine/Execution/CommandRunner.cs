@@ -212,8 +212,8 @@ internal sealed class CommandRunner(
 
     /// <summary>
     /// Runs the prepared payload as a read. Returns false if the reply must be discarded and the read repeated. That
-    /// happens in three cases: (1) the read found a key that has expired by the leader's clock but not yet by cluster
-    /// time; (2) a log entry must store the read's result; (3) the reply is too long to build on this thread.
+    /// happens if a log entry must store the read's result, or if the reply is too long to build on this thread. It
+    /// also happens if the read found a key that has expired by the leader's clock but not yet by cluster time.
     /// </summary>
     /// <param name="at">The last applied entry.</param>
     /// <param name="clusterTime">That entry's time.</param>
@@ -320,7 +320,7 @@ internal sealed class CommandRunner(
                         context.Waiting.Unblock(waiter, reason);
 
                     break;
-                // A node has left or restarted: drop its blocked commands, except those of its current run.
+                // A node has left or restarted. Drop the blocked commands of its processes that have ended.
                 case EntryPayload.SessionEnded:
                     (int node, long currentSession) = SessionEndedPayload.Read(payload);
                     context.Waiting.EndSessions(

@@ -15,7 +15,8 @@ internal sealed class StreamSupplement
 
     /// <summary>
     /// Whether a placeholder consumer must be written. Redis 7.0's format requires an owner for every pending entry, so
-    /// released entries are saved under the consumer with the empty name, which the group may not have.
+    /// released entries are saved under the consumer whose name is empty. A placeholder is needed if the group has no
+    /// such consumer.
     /// </summary>
     public static bool NeedsPlaceholderConsumer(StreamGroup group) =>
         group.ReleasedCount > 0 && group.FindConsumer(default) is null;

@@ -140,7 +140,7 @@ internal static class ScriptCommands
 
         Run(context, script, args, keys, isReadOnly);
 
-        // A read has not added the new script to the cache, so free its compiled code.
+        // A read does not add a new script to the cache, so free the script's compiled code.
         if (isNew && !context.IsApplying && script.Compiled is { } compiled)
             scripts.Engine.Release(compiled);
     }

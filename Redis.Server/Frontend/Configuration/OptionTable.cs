@@ -157,7 +157,7 @@ internal sealed class OptionTable
             if (option is null)
                 return $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'";
             // Tools write back the values that they have read. So an option with either of these flags may be set to
-            // its current value, even if it cannot be changed.
+            // its current value, even if the option is otherwise read-only.
             bool isSameValue = option.Has(OptionFlags.NotInRedis | OptionFlags.FixedAfterInit) && option.Text == value;
             if (option.Has(OptionFlags.Immutable) && !isSameValue)
                 return Failed(name, "can't set immutable config");

@@ -106,7 +106,7 @@ internal interface IServerHost : IRequestHost
     /// <summary>Whether an applied configuration has removed the node with this id.</summary>
     bool WasRemoved(int nodeId);
 
-    /// <summary>Ends this node after its removal from the cluster, and archives its files.</summary>
+    /// <summary>Stops this node after its removal from the cluster, and archives its files.</summary>
     void OnRemoved();
 
     /// <summary>Reconnects to the other members, so that they learn this node's current address.</summary>

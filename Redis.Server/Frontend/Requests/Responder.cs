@@ -23,7 +23,7 @@ internal sealed class Responder
     /// <summary>A longer reply takes a millisecond or more, so it is not written on a network thread.</summary>
     public const int MaxInlineReply = 1024 * 1024;
 
-    // The most by which a follower's estimate of the leader's clock can be early because of rounding.
+    // A follower estimates the leader's clock. Rounding can make that estimate early by at most this much.
     private static readonly TimeSpan ClockResolution = TimeSpan.FromMilliseconds(3);
 
     // The error for a relayed request whose shard group has not replied.
@@ -167,7 +167,8 @@ internal sealed class Responder
 
     /// <summary>
     /// Lets another shard group answer a request that has just been refused for its hash slot. The request is
-    /// redirected only if the client has no other request in flight, because a later request would overtake it.
+    /// redirected only if the client has no other request in flight, because a later request would otherwise overtake
+    /// the redirected request.
     /// </summary>
     public bool TryRedirect(RequestStream stream, ReadOnlyMemory<byte> payload) =>
         _context.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1

@@ -4,9 +4,9 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// RAFT.RESTORE loads a backup by sending its RDB file through the log in chunks. This class rejects a chunk before it
-/// enters the log if the data would not fit into memory. Once committed, such a chunk would crash every node, and again
-/// at each restart. The restore tool checks all nodes beforehand; this check protects against other callers, and knows
-/// only the memory of the node that receives the request.
+/// enters the log if the data would not fit into memory. Once committed, such a chunk would crash every node, and would
+/// do so again at each restart. The restore tool checks all nodes beforehand; this check protects against other
+/// callers, and knows only the memory of the node that receives the request.
 /// </summary>
 internal static class RestoreAdmission
 {

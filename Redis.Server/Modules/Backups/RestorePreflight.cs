@@ -65,7 +65,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
                 if (QueryInfo(node, isRequired: destination.NamedNodes.Contains(node)) is not { } info)
                     continue;
 
-                // A node may have several addresses, so compare its run id.
+                // A node may have several addresses, so identify nodes by their run ids.
                 string runId = info.Field("run_id");
                 if (!destinationsByRunId.TryAdd(runId, destination) && destinationsByRunId[runId] != destination)
                     throw new IOException($"{node} is named in two groups");
@@ -149,7 +149,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
 
     /// <summary>
     /// Checks a node's memory and disk space. Every node of a group loads the same data, so a backup that is too large
-    /// would crash them all, and again at each restart.
+    /// would crash them all, and would do so again at each restart.
     /// </summary>
     /// <param name="node">The node's address.</param>
     /// <param name="info">The node's INFO reply.</param>

@@ -103,7 +103,8 @@ internal static class HashIteration
         // rule applies until all members of the Raft group are upgraded.
         bool drawsByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
-        // Some fields have expired. Draw at random and retry, provided that an eighth of all fields remain eligible.
+        // If some fields have expired, draw at random and retry after each miss. Do this only if at least an eighth of
+        // all fields will be unexpired and not yet drawn, even at the last draw.
         if (drawsByIndex && liveCount < hash.Count && liveCount - count >= hash.Count / 8)
         {
             ReplySkippingExpired(context, hash, (int)count, hasValues);

@@ -181,8 +181,8 @@ internal sealed class SetValue : RedisObject
     }
 
     /// <summary>
-    /// Like <see cref="Scan"/>, but with the cursor values of release 0.1.0 of this server. That release stores every
-    /// set but an intset as a hash table, so a listpack is scanned through a temporary table.
+    /// Like <see cref="Scan"/>, but with the cursor values of release 0.1.0 of this server. That release has only
+    /// intsets and hash tables, so a listpack is scanned through a temporary table.
     /// </summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {

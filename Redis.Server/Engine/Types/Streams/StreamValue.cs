@@ -230,7 +230,7 @@ internal sealed class StreamValue : RedisObject
             return 0;
         if (id == LastId || (_count == 0 && id < LastId))
             return EntriesAdded;
-        // If no entry was deleted from the middle, the count is also known for ids up to the first entry's.
+        // If no entry was deleted from the middle, the count is also known for the first entry's id and all lower ids.
         bool hasNoGaps = MaxDeletedId == StreamId.Min || MaxDeletedId < FirstId;
         return id > LastId || !hasNoGaps || id > FirstId ? StreamGroup.UnknownCount
             : id == FirstId ? EntriesAdded - _count + 1

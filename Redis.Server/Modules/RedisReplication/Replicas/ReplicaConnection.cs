@@ -80,7 +80,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         Backlog backlog = replicas.Backlog;
 
-        // The replica may hold an id that FullSyncAsync derived from the feed's id. Map it back to the feed's id.
+        // A full sync may have given the replica a replication id that is derived from the feed's id. Map such an id
+        // back to the feed's id.
         string? resolvedId = replicationId is null ? null
             : DerivedReplicationId.Resolve(replicationId, offset, backlog.ReplicationId);
         if (resolvedId is not null)

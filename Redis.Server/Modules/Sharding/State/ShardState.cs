@@ -105,7 +105,9 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Whether the group version is high enough for the table to store a version per slot.</summary>
     private bool SupportsSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
-    /// <summary>Whether the group version supports all fences. Below it, only restored groups are fenced.</summary>
+    /// <summary>
+    /// Whether the group version supports all kinds of fence. With an older version, only restored groups are fenced.
+    /// </summary>
     private bool SupportsFences => _context.Version >= GroupVersion.OrderedMetadata;
 
     /// <summary>Applies an entry. Each handler returns an error reply, or an empty string on success.</summary>
@@ -253,7 +255,8 @@ internal sealed class ShardState : ISnapshotPart
         ShardTable next = isForced ? TableMerge.Force(known, given, version)
             : TableMerge.Request(known, given, version);
 
-        // A group that leaves its cluster forgets the slots' versions, or it would never learn their owners again.
+        // A group that leaves its cluster forgets the slots' versions. If it kept them, it would never learn the slots'
+        // owners again.
         if (SupportsFences && isForced && given.Groups is [{ Ranges.Count: 0 }])
             next = given;
 
@@ -265,12 +268,13 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         error = SetTable(next);
-        // An operator can force this group to serve slots while it may lack acknowledged metadata changes.
+        // An operator can force this group to serve slots even though the group might be missing acknowledged metadata
+        // changes.
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
         if (SupportsFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
             Coordination.OnForcedToServe();
 
-        // If another group has a later table, this group's last migration may have ended without its knowledge.
+        // If another group has a newer table, this group may have missed the end of its own last migration.
         bool mayBeEmpty = known.Own.Ranges.Count == 0 || (latest > known.HighestSlotVersion
             && known.Own.Ranges.All(range => range.Role == SlotRole.Migrating));
         bool importsFirstSlots = mayBeEmpty && next.Own is { Ranges.Count: > 0, ServesSlots: false };
