@@ -41,8 +41,8 @@ public static class RaftLogConformance
         /// <summary>Applies one random operation to the log and the model, and returns its description.</summary>
         public string Change(Func<IRaftLog, IRaftLog>? reopen)
         {
-            // Out of 20: 0-2 truncate a few entries, 3 truncates anywhere, 4-6 compact, 7 resets, 8 reopens, 9 appends
-            // many entries, and the rest append a few.
+            // A random number selects the operation: 0-2 truncate a few entries, 3 truncates anywhere, 4-6 compact, 7
+            // resets, 8 reopens, 9 appends many entries, and 10-19 append a few.
             int kind = random.Next(20);
             if (_expected.Count > 0 && kind < 7)
             {

@@ -7,8 +7,9 @@ namespace Raft.Storage;
 /// in fixed-size chunks, so that growing copies nothing and a slice is a view into a chunk.
 /// </summary>
 /// <remarks>
-/// Chunk n covers the 1024 log indexes from n * 1024. The cache holds the entries from <c>_firstCached</c> to the end
-/// of the log, and a reference count on the pooled memory of each payload (<see cref="PayloadBlock"/>).
+/// Chunk n covers the 1024 log indexes starting at n * 1024. The cache holds the entries from <c>_firstCached</c> to
+/// the end of the log. It also holds a counted reference to the pooled memory of each cached payload
+/// (<see cref="PayloadBlock"/>).
 /// </remarks>
 internal sealed class EntryTable
 {

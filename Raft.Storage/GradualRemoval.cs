@@ -3,8 +3,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Raft.Storage;
 
 /// <summary>
-/// Deletes a large file by truncating it in steps. On a file system mounted with discard, freeing it all at once stalls
-/// the log's syncs for about 50 ms per 100 MB.
+/// Deletes a large file by truncating it in steps. On a file system mounted with the discard option, freeing the whole
+/// file at once stalls the log's syncs for about 50 ms per 100 MB.
 /// </summary>
 /// <remarks>
 /// Call <see cref="Begin"/> before the file is replaced, and <see cref="End"/> afterwards. In between, a temporary hard

@@ -1,9 +1,9 @@
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// On the leader: remembers which forwarded proposals it has appended or refused in its term. Followers resend after a
-/// broken connection, and no proposal may be appended twice or out of order. A session is one run of a sender's
-/// process, and numbers its proposals in sequence. Used under the consensus lock.
+/// Remembers which forwarded proposals the leader has appended or refused in its term. Followers resend after a broken
+/// connection, and no proposal may be appended twice or out of order. A session is one run of a sender's process. The
+/// proposals of a session are numbered in sequence. Used under the consensus lock.
 /// </summary>
 internal sealed class ProposalDeduplicator
 {

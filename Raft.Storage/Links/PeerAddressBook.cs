@@ -20,7 +20,9 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
     /// <summary>The other members.</summary>
     public IEnumerable<Raft.Core.Member> Others => members.Where(member => member.Id != self);
 
-    /// <summary>This node's address in the configuration if it differs from the current one; otherwise null.</summary>
+    /// <summary>
+    /// The address that the configuration lists for this node, if the node now has a different address; otherwise null.
+    /// </summary>
     public string? FormerOwnAddress
     {
         get

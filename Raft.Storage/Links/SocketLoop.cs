@@ -127,9 +127,9 @@ public sealed class SocketLoop
     internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Add(socket, onAccepted);
 
     /// <summary>
-    /// Defers work to the end of the current iteration. Returns false if this thread is in no iteration, or the batch
-    /// is already too old; the caller must then do the work now. Doing it now also serves earlier callers that deferred
-    /// the same work, so their delay stays bounded.
+    /// Defers work to the end of the current iteration. Returns false if this thread is not running an iteration, or if
+    /// the batch is already too old. The caller must then do the work immediately. That also completes the work for
+    /// earlier callers that deferred it, so their delay stays bounded.
     /// </summary>
     internal static bool TryDefer(IDeferredWork work)
     {

@@ -53,7 +53,9 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
     /// <summary>The <see cref="MembershipOptions.ClusterName"/> of a joining node.</summary>
     public string ClusterName { get; init; } = "";
 
-    /// <summary>Whether to remove a voter even if no majority of the remaining ones responds.</summary>
+    /// <summary>
+    /// Whether to remove a voter even if the remaining voters that respond are too few to form a majority.
+    /// </summary>
     public bool Force { get; init; }
 
     /// <summary>For <see cref="MembershipChange.Replace"/>: each voter, and the learner that succeeds it.</summary>

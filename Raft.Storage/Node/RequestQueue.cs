@@ -308,7 +308,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             while (_byDeadline.First?.Value is { } request && request.Deadline <= now)
             {
                 _byDeadline.RemoveFirst();
-                // A request that has not begun is refused. If it has begun, its outcome is reported as unknown.
+                // An expired request is refused if it can still be withdrawn. Otherwise its outcome is reported as
+                // unknown.
                 if (request.TryWithdraw())
                     request.Refuse(_blockedBy ?? ProposeResult.NotLeader);
                 else

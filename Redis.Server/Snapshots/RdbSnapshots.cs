@@ -17,8 +17,8 @@ internal sealed class RdbSnapshots(
 
     /// <summary>
     /// The log size that triggers a snapshot. Every snapshot includes the replies stored for retries of idempotent
-    /// requests (RAFT.ONCE), so a higher request rate makes snapshots larger. The limit grows with those replies, which
-    /// keeps the snapshot cost per request from growing too.
+    /// requests (RAFT.ONCE), so a higher request rate makes snapshots larger. This limit therefore grows with the size
+    /// of those replies. Larger snapshots are then taken less often, so their cost per request does not grow.
     /// </summary>
     public long MaxLogBytes =>
         long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));

@@ -4,8 +4,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Decides which node bootstraps a cluster when one DNS name resolves to all nodes. The node with the lowest instance
-/// id bootstraps once the name resolves to enough nodes, all of them are waiting, and each reports the same set of
-/// nodes.
+/// id bootstraps, on three conditions: the name resolves to enough nodes, all of them are waiting to form a cluster,
+/// and each reports the same set of nodes.
 /// </summary>
 /// <remarks>
 /// While a container engine is still registering nodes, the name may resolve differently on each. Each node therefore

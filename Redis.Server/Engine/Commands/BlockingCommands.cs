@@ -13,7 +13,7 @@ internal enum UnblockReason : byte
     Disconnected = 2,
 
     /// <summary>
-    /// The user lost permission. The client stays blocked, and gets an error when it would be served.
+    /// The user lost permission. The client stays blocked, and gets an error instead of the data when its turn comes.
     /// </summary>
     Refused = 3,
 }
@@ -166,8 +166,8 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>
-    /// Makes a waiter fail with <paramref name="error"/> when it would be served. An empty error lets the waiter be
-    /// served normally again.
+    /// Makes a waiter fail with <paramref name="error"/> instead of being served when its turn comes. An empty error
+    /// lets the waiter be served normally again.
     /// </summary>
     public void Refuse(EntryPosition id, ReadOnlySpan<byte> error)
     {

@@ -34,12 +34,12 @@ internal readonly ref struct Envelope
     public readonly ScriptLimits Limits;
 
     /// <summary>
-    /// Whether the entry carries <see cref="Caller"/>. Only scripts and SORT do, and only for a user with ACL
-    /// restrictions, because they check further permissions while they run.
+    /// Whether the entry carries <see cref="Caller"/>. Only scripts and SORT need it, because they check further
+    /// permissions while they run. It is omitted for a user without ACL restrictions.
     /// </summary>
     public readonly bool HasCaller;
 
-    /// <summary>That user's name and ACL rules, as text.</summary>
+    /// <summary>The name and ACL rules of the user who sent the request, as text.</summary>
     public readonly ReadOnlySpan<byte> Caller;
 
     /// <summary>

@@ -30,7 +30,7 @@ internal abstract class EngineClient
     /// </summary>
     public abstract byte[]? UnloggedRequestAt(int position);
 
-    /// <summary>Runs a command that MULTI has queued, and that runs only on this node.</summary>
+    /// <summary>Runs a node-local command that the client has queued in a transaction.</summary>
     public abstract void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);
 }
 
@@ -47,8 +47,8 @@ internal interface ICommandMeter
         Command command, CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes = 0);
 
     /// <summary>
-    /// Shows a script command to MONITOR clients, and returns the observer that shows them the script's calls; null if
-    /// no client is monitoring.
+    /// Shows MONITOR clients the command that starts a script. Returns an observer that also shows them the commands
+    /// that the script calls, or null if no client is monitoring.
     /// </summary>
     IScriptCallObserver? OnScriptStarting(Command command, CommandArgs args, EngineClient client);
 }

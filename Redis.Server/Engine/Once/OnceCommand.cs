@@ -87,10 +87,11 @@ internal static class OnceCommand
         ExtendLegacyFingerprint(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, needsCallerRights);
 
     /// <summary>
-    /// Derives the current fingerprint from the legacy one. Once all members support the current fingerprint, it also
-    /// covers all bytes of a long request. For a script or SORT, it covers the calling user too, because such a request
-    /// can read keys that are not among its arguments. Without the user in the fingerprint, another user could fetch
-    /// the stored reply and see those keys. All unrestricted users count as one user.
+    /// Derives the current fingerprint from the legacy one. The two are equal until all members support the current
+    /// one. From then on, the current fingerprint covers all bytes of a long request. For a script or SORT, it covers
+    /// the calling user too, because such a request can read keys that are not among its arguments. Without the user in
+    /// the fingerprint, another user could fetch the stored reply and see those keys. All unrestricted users count as
+    /// one user.
     /// </summary>
     /// <remarks>Other requests need no user, because whoever may send them may also read their reply.</remarks>
     private static RequestFingerprint ExtendLegacyFingerprint(CommandContext context, ulong legacy,

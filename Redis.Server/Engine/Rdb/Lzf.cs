@@ -18,8 +18,9 @@ internal sealed class Lzf
     private const int MaxLiterals = 1 << 5;
     private const int MaxDistance = 1 << 13;
 
-    // Maps the hash of three bytes to their last position in the input, plus the call's base. Each call gets a base
-    // above all values that earlier calls stored, so the table needs no clearing between calls.
+    // Maps the hash of three bytes to their last position in the input. Each position is stored with _base added. Each
+    // call to Compress uses a _base above all values that earlier calls stored, so the table needs no clearing between
+    // calls.
     private readonly int[] _table = new int[1 << HashBits];
     private int _base = 1;
 

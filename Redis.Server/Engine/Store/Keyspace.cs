@@ -499,7 +499,9 @@ internal sealed class Keyspace
     /// </summary>
     public void RepackModified() => _keys.RepackModified();
 
-    /// <summary>The second phase of finishing a log entry. It invalidates the values that were looked up.</summary>
+    /// <summary>
+    /// The second phase of finishing a log entry. Values that were looked up earlier must not be used afterwards.
+    /// </summary>
     public void EndEntry()
     {
         _keys.EndEntry();

@@ -5,10 +5,10 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Allocates records (a key's name and its small value) in large blocks. Compared with one array per record, this saves
-/// 24 bytes each, and garbage collection time. Freed space is kept in free lists by size. Once more than an eighth of
-/// the arena is free, larger free ranges are split for smaller records. The remaining fragmentation is removed by
-/// evacuation: all live records are moved to new blocks (<see cref="BeginEvacuation"/>).
+/// Allocates records (a key's name and its small value) in large blocks. Compared with separate arrays, this saves 24
+/// bytes per record and reduces garbage collection time. Freed space is kept in free lists by size. Once more than an
+/// eighth of the arena is free, larger free ranges are split for smaller records. The remaining fragmentation is
+/// removed by evacuation: all live records are moved to new blocks (<see cref="BeginEvacuation"/>).
 /// </summary>
 internal sealed class RecordArena
 {
@@ -202,8 +202,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Copies the record that <see cref="TryGetNextToEvacuate"/> returned. Returns false if the arena is full; the same
-    /// record is then returned again.
+    /// Copies the record that <see cref="TryGetNextToEvacuate"/> returned. Returns false if the arena is full. In that
+    /// case the next search for a record to evacuate finds the same record again.
     /// </summary>
     public bool TryMove(uint address, out uint copy)
     {

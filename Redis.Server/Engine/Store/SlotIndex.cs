@@ -66,8 +66,8 @@ internal sealed class SlotIndex(KeyTable keys)
         bool wasIndexed = entry < _indexed;
         if (wasIndexed)
             Unlink(entry);
-        // If the last key is indexed, move its links to its new index. Otherwise link it now if it moves into the
-        // indexed range, which the incremental build will not visit again.
+        // The last key moves to the removed key's position. If the last key is already linked, its links move with it.
+        // If not, it is linked now, provided that the incremental build has already passed that position.
         if (last < _indexed)
         {
             if (entry != last)
@@ -130,7 +130,10 @@ internal sealed class SlotIndex(KeyTable keys)
             At(links.Next - 1).Previous = to + 1;
     }
 
-    /// <summary>The link that points to the key with these links: the slot's head, or its predecessor's Next.</summary>
+    /// <summary>
+    /// Given a key's own links, returns the link that points to that key: the head of the slot's list, or the previous
+    /// key's Next.
+    /// </summary>
     private ref int IncomingLink(int slot, in Links links) =>
         ref links.Previous == 0 ? ref _heads[slot] : ref At(links.Previous - 1).Next;
 

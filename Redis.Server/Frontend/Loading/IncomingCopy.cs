@@ -30,7 +30,7 @@ internal sealed class IncomingCopy : IDisposable
         _reader = new RdbReader(_chunks, options)
         {
             Loader = static () => new KeyLoader(),
-            // Newer versions accept any database number that the sender uses.
+            // From this group version on, the file may use any database number, regardless of the configured limit.
             DatabaseLimit = groupVersion >= GroupVersion.SourceBypassesLimits ? int.MaxValue : options.Databases,
             GroupVersion = groupVersion,
         };

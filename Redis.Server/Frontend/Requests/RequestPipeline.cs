@@ -35,7 +35,7 @@ internal sealed class RequestPipeline
     private long _bytesAnswered;
     private bool _mustDrain;
 
-    // The number of the request whose reply later writes must wait for (see HoldBackWrites).
+    // Later writes must wait until the request with this number is answered (see HoldBackWrites).
     private long _writesWaitFor;
     private volatile bool _isPaused;
     private bool _disconnectedWhileWaiting;
@@ -316,8 +316,9 @@ internal sealed class RequestPipeline
         // Build the header before checking any permissions. The header records the ACL revision (a count of the changes
         // to users), and the checks must see at least that revision.
         ClientSession session = _client.Session;
-        // AdmittedAt is the time at which the client was let in without a password. A client that is not logged in gets
-        // the latest possible time instead, so that its requests are rejected as soon as a password is required.
+        // The header also records when the client was let in without a password (AdmittedAt). For a client that is not
+        // logged in, the header records the latest possible time, so that its requests are rejected as soon as a
+        // password is required.
         _requests.UserHeader = session.PeerUser is not null ? null
             : _userHeaders.ForClient(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
         if (_services.Users.Replicated.LocksOut(session.AdmittedAt))

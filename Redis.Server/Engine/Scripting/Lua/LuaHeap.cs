@@ -57,7 +57,10 @@ internal sealed unsafe class LuaHeap : IDisposable
         /// <summary>The next call is a new allocation, not a retry.</summary>
         First,
 
-        /// <summary>The first attempt was failed on purpose, so that Lua collects garbage before the verdict.</summary>
+        /// <summary>
+        /// The next call is a retry. The allocator failed the first attempt on purpose, to make Lua collect garbage
+        /// before the verdict.
+        /// </summary>
         AfterCollection,
 
         /// <summary>The allocation was refused, so Lua's retry must fail too.</summary>

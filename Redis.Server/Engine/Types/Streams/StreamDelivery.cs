@@ -58,8 +58,9 @@ internal static class StreamDelivery
     }
 
     /// <summary>
-    /// Returns at most <paramref name="maxCount"/> pending entries that have been idle long enough, in the order in
-    /// which they can be claimed: released entries first, then the longest idle. Deleted entries are skipped.
+    /// Returns at most <paramref name="maxCount"/> pending entries that have been idle long enough to be claimed.
+    /// Entries that a consumer has released come first, followed by those that have been idle longest. Deleted entries
+    /// are skipped.
     /// </summary>
     public static List<StreamId> FindClaimable(
         CommandContext context, StreamValue stream, StreamGroup group, long minIdle, long maxCount)

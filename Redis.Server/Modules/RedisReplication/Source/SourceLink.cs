@@ -29,8 +29,8 @@ internal sealed class SourceLink : IDisposable
     // An RDB file of unknown length is announced as "$EOF:<marker>", and ends with the same marker of this length.
     private const int MarkerLength = 40;
 
-    // The sum of these two limits fits in one log entry. A transaction longer than the first limit is split across
-    // entries.
+    // A transaction longer than MaxTransactionLength is split across log entries. One entry has room for
+    // MaxTransactionLength plus MaxCommandLength bytes.
     private const int MaxTransactionLength = 64 << 20;
     private const int MaxCommandLength = 900 << 20;
 

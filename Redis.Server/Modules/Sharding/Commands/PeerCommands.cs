@@ -45,8 +45,8 @@ internal static class PeerCommands
             new ShardWriter().Items(client.Services.Sharding.State.SharedItems.ExportForMerge()).ToBase64()));
 
     /// <summary>
-    /// AWAIT position: a follower asks its leader to wait until all groups have the changes of users and functions up
-    /// to that position. The reply names the groups that still lack them at the timeout.
+    /// AWAIT position: a follower asks its leader to wait until all groups have received the changes to users and
+    /// functions, up to that position. If the wait times out, the reply names the groups that are still behind.
     /// </summary>
     public static bool Await(ClientConnection client, List<string> words, RespWriter reply)
     {
