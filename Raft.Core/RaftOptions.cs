@@ -60,9 +60,9 @@ public sealed record RaftOptions
     public int MaxSnapshotChunkBytes { get; init; } = 65536;
 
     /// <summary>
-    /// The most payload bytes that may wait at the leader to be committed and passed to the state machine. Beyond it,
-    /// proposals are rejected as <see cref="ProposeResult.Overloaded"/>, but a proposal of any size passes this limit
-    /// when nothing is waiting. 0 or more, default 1 GiB.
+    /// The most payload bytes that may wait at the leader to be committed and passed to the state machine. Beyond this
+    /// limit, proposals are rejected as <see cref="ProposeResult.Overloaded"/>. The limit does not apply to a proposal
+    /// that is made while nothing is waiting. 0 or more, default 1 GiB.
     /// </summary>
     public long MaxUncommittedBytes
     {
@@ -123,7 +123,8 @@ public sealed record RaftOptions
     public const int HighestPriority = 100;
 
     /// <summary>
-    /// Returns a copy in which the given values replace the two limits, unless those were set explicitly.
+    /// Returns a copy with new defaults for <c>MaxEntryBytes</c> and <c>MaxUncommittedBytes</c>. A limit that was set
+    /// explicitly keeps its value.
     /// </summary>
     /// <param name="maxEntryBytes">The default of <see cref="MaxEntryBytes"/>.</param>
     /// <param name="maxUncommittedBytes">The default of <see cref="MaxUncommittedBytes"/>.</param>

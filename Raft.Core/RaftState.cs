@@ -214,8 +214,8 @@ internal sealed class RaftState
     }
 
     /// <summary>
-    /// Cancels the extended timeout of an idle leader that may have failed. The leader has one election timeout from
-    /// now to respond.
+    /// Called when an idle leader may have failed. Cancels the extension of the election timeout, so that the leader
+    /// has one election timeout from now to respond.
     /// </summary>
     public void ProbeIdleLeader()
     {

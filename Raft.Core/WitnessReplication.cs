@@ -30,9 +30,9 @@ internal sealed class WitnessReplication(RaftState state)
             if (isResponsive && peer.Vote != MemberVote.Outgoing)
                 heldByRemainingVoter = Math.Max(heldByRemainingVoter, peer.Match);
 
-            // Lag is measured in rounds. A round's target is the leader's last index when the round begins, and
-            // reaching it begins the next round. A voter is lagging if its current round has lasted an election
-            // timeout.
+            // Lag is measured in rounds. A round's target is the leader's last index when the round begins, and the
+            // next round begins when the voter reaches that target. A voter is lagging if its current round has lasted
+            // an election timeout.
             if (isResponsive && peer.Match >= peer.CatchUpTarget)
                 peer.BeginCatchUpRound(state.Log.Last.Index, state.Now);
 

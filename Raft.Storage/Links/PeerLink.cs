@@ -5,7 +5,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// The outbound link to one other node. It reconnects until it is disposed, and drops messages while it is
-/// disconnected, because Raft retries. It tries several candidate addresses; the handshake shows which node answers.
+/// disconnected, because Raft retries. It tries several candidate addresses, and learns from the handshake which node
+/// is at each of them.
 /// </summary>
 /// <remarks>
 /// Large frames use a second connection (a lane), so that they do not delay the heartbeats on the main connection.

@@ -192,7 +192,9 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// </summary>
     public Memory<byte> AllocatePayload(int length) => MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
 
-    /// <summary>Within a batch, on the leader: appends an entry. The program does its own admission check.</summary>
+    /// <summary>
+    /// Within a batch, on the leader: appends an entry. The caller must do any admission check itself.
+    /// </summary>
     /// <param name="payload">
     /// The payload, which must not be modified afterwards. A <see cref="ProposalHeader"/> (a prefix with the proposal's
     /// id) is optional, unless the payload's first bytes could be mistaken for such a header.

@@ -8,7 +8,7 @@ public static class RaftNode
 {
     /// <summary>
     /// Starts a node: restores its state and begins to listen. It bootstraps or joins its cluster in the background,
-    /// and calls on the node wait until it is a member.
+    /// and any call made meanwhile waits until the node is a member.
     /// </summary>
     /// <param name="options">The node's settings.</param>
     /// <param name="stateMachine">The state machine, in its initial state.</param>
@@ -337,8 +337,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>
     /// Makes this node the only member, after the majority is permanently lost. Its whole log becomes committed, and
     /// writes that only the lost nodes had are gone. Those nodes must never return; new ones join with empty
-    /// directories. If several nodes remain, choose the one with the most recent log (<see cref="Status"/>). If a
-    /// comparison (<see cref="CompareStatesAsync"/>) found that node's state to differ from the majority's, restart the
+    /// directories. If several nodes remain, choose the one with the most recent log (<see cref="Status"/>). If
+    /// <see cref="CompareStatesAsync"/> has shown that the chosen node's state differs from the majority's, restart the
     /// node first. Otherwise its wrong in-memory state becomes the cluster's.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>

@@ -134,8 +134,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         if (refusal is null)
             return new Plan(stream.LoginRefusal, stream.LoginRefusal, forwards);
 
-        // The writes are refused. The reads are refused likewise, unless the client has sent READONLY and this follower
-        // is up. Even a READONLY client's reads need a leader, unless stale reads are allowed.
+        // The writes are refused. Reads are served only if the client has sent READONLY and this follower is up. They
+        // also need a known leader, unless stale reads are allowed.
         byte[]? readRefusal = !stream.AllowsFollowerReads || admission.State != NodeState.Up || server is null ? refusal
             : server.Leader == 0 && !MayReadStale(stream, server) ? Admission.NoLeader
             : stream.LoginRefusal;
@@ -197,8 +197,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
         forwards |= replica.IsForwarding;
 
-        // A null reply aborts an EXEC whose watched keys have changed. If the entry does not carry the watched keys
-        // (while some members run an older release), the leader must check them before it appends.
+        // A null reply aborts an EXEC whose watched keys have changed. While some members run an older release, the
+        // entry does not carry the watched keys. The leader must then check those keys before it appends the entry.
         byte[]? refusal = write.Watches is { AbortsExec: true } ? stream.NullReply
             : backpressure.IsOverdue ? Admission.Refusal(ProposeResult.Overloaded)
             : forwards ? null // ForwardingRules makes the following checks when the leader appends it

@@ -68,8 +68,8 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         if (id != server.NodeId)
             return mesh.AnnouncedBy(id);
 
-        // The leader's own address. It counts as verified if the leader is the only member, or if followers cannot
-        // request the change and all of them have connected to the leader.
+        // The leader's own address. It counts as verified if the leader is the only member. If followers cannot request
+        // the change, it also counts as verified once all of them have connected to the leader.
         bool isVerified = server.Configuration.Members
             .All(member => member.Id == id || (!followersVerify && mesh.HasInbound(member.Id)));
         return isVerified ? mesh.OwnAddress : null;

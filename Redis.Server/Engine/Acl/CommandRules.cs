@@ -17,8 +17,8 @@ internal static class CommandRules
         if (!adds)
             described.AllowAll();
 
-        // Starts as a copy of the target set. Once a category is chosen, its commands are marked here as needing no
-        // further category rule.
+        // Tracks which commands still need a category rule. It starts as a copy of the given set. Once a category is
+        // chosen, that category's commands are marked as done.
         CommandSet remaining = commands.Copy();
         HashSet<AclCategories> used = [];
         while (BestCategory(remaining, table, adds, used) is { } best)

@@ -46,9 +46,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     /// <summary>
     /// Whether to reject a connection that was admitted without a password at <paramref name="admittedAt"/> (leader's
-    /// clock). That is the case if the default user already required a password by then, and the connection got in only
-    /// because its node had not applied that change yet. Earlier connections stay authenticated, as in Redis.
-    /// Thread-safe.
+    /// clock). The connection is rejected if the default user already required a password at that time. Such a
+    /// connection got in only because its node had not applied that change yet. Earlier connections stay authenticated,
+    /// as in Redis. Thread-safe.
     /// </summary>
     public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
 

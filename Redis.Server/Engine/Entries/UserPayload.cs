@@ -39,9 +39,9 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 /// </para>
 /// <para>
 /// Anonymous: kind, revision (8 bytes), and the time at which the connection was accepted without a password (8). A
-/// lagging node may accept such a connection although an entry that it has not applied yet sets a password. The time
-/// lets every node detect this case. The layout is used until the node has applied an entry at least as recent as that
-/// time.
+/// lagging node may accept such a connection because it has not yet applied the entry that set a password. The recorded
+/// time lets every node detect this case. The accepting node uses this layout until it has applied an entry at least as
+/// recent as that time.
 /// </para>
 /// </remarks>
 internal static class UserPayload

@@ -2,8 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Encodes the header of a log entry whose transaction depends on WATCH. From this header, every node decides in the
-/// same way whether a watched key has changed. If that cannot be decided, the entry has no effect, and the client's
-/// node may propose it again as a new attempt.
+/// same way whether a watched key has changed. If the nodes cannot tell, the entry has no effect, and the client's node
+/// may propose the transaction again as a new attempt.
 /// </summary>
 /// <remarks>
 /// Layout: the entry kind (1 byte); the attempt number (1); the log index up to which no watched key has changed (8);

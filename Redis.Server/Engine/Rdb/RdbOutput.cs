@@ -46,7 +46,7 @@ internal sealed class RdbOutput : IDisposable
         _buffer = BufferPool.Rent(chunkSize);
     }
 
-    /// <summary>The buffered bytes that have not been passed to the receiver.</summary>
+    /// <summary>The buffered bytes that have not been passed to the sink.</summary>
     public ReadOnlySpan<byte> Written => _buffer.AsSpan(0, _length);
 
     /// <summary>Bytes written since the start.</summary>
@@ -71,7 +71,7 @@ internal sealed class RdbOutput : IDisposable
         Checksum();
     }
 
-    /// <summary>Passes a partly filled chunk to the receiver.</summary>
+    /// <summary>Passes a partly filled chunk to the sink.</summary>
     public void Flush()
     {
         if (_sink is not null && _length > 0)

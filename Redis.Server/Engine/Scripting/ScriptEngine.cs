@@ -48,9 +48,9 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _usePortable;
     private readonly int _useRedis88Details;
 
-    // Each of these arrays refers to three Lua tables: one for loading a library, one for running a function, and one
-    // for running a script. _versionTables has the tables that hold REDIS_VERSION, and _globals has the tables of
-    // globals. _serverAliases has the "redis" tables that the global "server" refers to.
+    // Each of these arrays refers to three Lua tables, one per use: loading a library, running a function, and running
+    // a script. _versionTables has the tables that hold REDIS_VERSION, and _globals has the tables of globals.
+    // _serverAliases has the "redis" tables that the global "server" refers to.
     private readonly int[] _versionTables;
     private readonly int[] _globals;
     private readonly int[] _serverAliases;

@@ -5,7 +5,7 @@ using System.Text;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The facts about a backup that can be read without reading all of it.</summary>
+/// <summary>The information that is available without reading the whole backup.</summary>
 /// <param name="Contents">The manifest.</param>
 /// <param name="HasKeys">Whether any group has a key.</param>
 /// <param name="Origins">

@@ -6,7 +6,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>The managed functions of the Lua "redis" table, such as redis.call.</summary>
 /// <remarks>
-/// Each function returns the number of results that it has pushed. To raise a Lua error, it returns two:
+/// Each function returns the number of results that it has pushed. To raise a Lua error, it pushes two results:
 /// <see cref="LuaMachine.ErrorSentinel"/> and the error. Every replica runs the script and must get the same results,
 /// so newer behavior depends on <c>context.Version</c>, the feature level that all members support.
 /// </remarks>
@@ -249,8 +249,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     }
 
     /// <summary>
-    /// Reports incorrect use of the library, like Redis's luaPushError. The error is raised, or for redis.pcall
-    /// returned as a value.
+    /// Reports incorrect use of the library, like Redis's luaPushError. The error is raised, except that redis.pcall
+    /// returns it as a value.
     /// </summary>
     private int Fail(LuaThread lua, string problem, bool raises = true)
     {

@@ -7,8 +7,8 @@ namespace Redis.Server.Engine;
 /// </summary>
 internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
-    // The default of stream-node-max-bytes, and the space reserved for a node. The reserve is larger because a node's
-    // last entry may exceed the limit.
+    // The default of stream-node-max-bytes, and the space reserved for a node. The reserved space is larger because a
+    // node's last entry may exceed the limit.
     private const int DefaultNodeSize = 4096;
     private const int NodeCapacity = DefaultNodeSize + 512;
 

@@ -129,8 +129,8 @@ internal static class ShardGroupCommand
     /// <summary>
     /// HOLD: pauses key migration for a backup, and returns a token and the reply of GET. If two calls return the same
     /// token, the slots have not changed and no MIGRATE has begun in between. The token is the revision of the slots.
-    /// While slots are migrating, it also has the term and the number of MIGRATE calls that this node has begun. One
-    /// node's count is enough, because only the term's leader migrates keys.
+    /// While slots are migrating, the token also contains the Raft term and the number of MIGRATE calls that this node
+    /// has begun. One node's count is enough, because only the term's leader migrates keys.
     /// </summary>
     private static bool Hold(ClientConnection client, RespWriter reply)
     {
@@ -164,8 +164,9 @@ internal static class ShardGroupCommand
 
     /// <summary>
     /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE. The revision, from STATE, counts the changes
-    /// of this group's table, and must still be current. The version orders changes of a slot's owner across groups:
-    /// the changed slots get a higher one. Replies with the new revision.
+    /// of this group's table, and must still be current. The version is a different number, which orders the changes of
+    /// a slot's owner across all groups. The changed slots get a version above the given version. Replies with the new
+    /// revision.
     /// </summary>
     private static bool ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {

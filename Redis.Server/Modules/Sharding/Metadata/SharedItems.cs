@@ -47,8 +47,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         if (kind != SharedItemKind.Script)
             Coordination.BranchIfSplit();
 
-        // A group that an operator has split off must begin a new branch of the history before it adds versions.
-        // Loading a script begins no branch, so in that state the script is not recorded.
+        // After an operator has split this group off, the group must begin its own branch of the metadata history
+        // before it records changes. Only a change of a user or library begins that branch. A script that is loaded
+        // before then is not recorded.
         if (Coordination.IsOrdered ? Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch)
             : state.HasOthers && Coordination.IsGossiping
                 && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
@@ -122,8 +123,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         change => change.Version);
 
     /// <summary>
-    /// All items, for the coordinator that this group joins. They lose every conflict with the coordinator's items,
-    /// unless this group gossips and so has timestamps.
+    /// All items, for the coordinator that this group joins. If this group gossips, the items carry their timestamps.
+    /// Otherwise they lose every conflict with the coordinator's items.
     /// </summary>
     public List<SharedItem> ExportForMerge() => Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : 0);
 
@@ -258,7 +259,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             case SharedItemKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
                 && Coordination.IsOrdered:
-                context.Users.Forget(item.Name); // absent from a restored backup, but cannot be deleted
+                context.Users.Forget(item.Name); // the restored backup lacks this user, but it cannot be deleted
                 break;
             case SharedItemKind.User:
                 context.Users.Adopt(item.Name, item.Value is { } rules ? AclText.Decode(rules) : null);
