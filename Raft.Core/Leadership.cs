@@ -68,9 +68,9 @@ internal sealed class Leadership
         _isVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_quorumValues.Length) <= 2;
 
     /// <summary>
-    /// Returns the highest index sent to any voter, which is how far the leader needs to sync its own log. Syncing
-    /// beyond that index cannot advance the commit index yet. If there are witnesses, returns <paramref name="last"/>,
-    /// the end of the log: a witness is sent an entry only after the leader has synced it.
+    /// Returns how far the leader needs to sync its own log. Normally that is the highest index sent to any voter,
+    /// because syncing further cannot advance the commit index yet. But a witness is sent an entry only after the
+    /// leader has synced it. So if there are witnesses, the result is <paramref name="last"/>, the end of the log.
     /// </summary>
     public long SentToVoter(long last)
     {

@@ -73,7 +73,8 @@ public sealed class PendingProposals<T>
     }
 
     /// <summary>
-    /// Removes the oldest proposal with its outcome unknown, for a host that replies to clients when leadership ends.
+    /// Removes the oldest proposal without waiting for its outcome. Use it if the host replies to its waiting clients
+    /// as soon as leadership ends.
     /// </summary>
     public bool TryAbandon(out T item) => TryAbandon(out _, out item);
 

@@ -123,10 +123,12 @@ internal sealed class RaftState
     /// </summary>
     public TimeSpan QuietFor { get; set; }
 
-    /// <summary>Whether the idle leader may have failed, so that this follower probes it.</summary>
+    /// <summary>Whether this follower is probing an idle leader that may have failed.</summary>
     public bool IsProbingLeader { get; private set; }
 
-    /// <summary>Whether the connection to the leader closed, so that the election timeout can be skipped.</summary>
+    /// <summary>
+    /// Whether the connection to the leader has closed. If so, this server need not wait for the election timeout.
+    /// </summary>
     public bool LeaderSuspected { get; set; }
 
     /// <summary>Nodes whose connection closed and that have sent nothing since.</summary>

@@ -19,8 +19,8 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
             return;
         }
 
-        // Replies echo the leader's heartbeat round. A leader that sends a snapshot is not idle, so stop extending the
-        // election timeout by its idle heartbeat interval (QuietFor).
+        // Record the leader's heartbeat round, so that replies can echo it. Also clear QuietFor, which extends the
+        // election timeout while the leader is idle: a leader that sends a snapshot is not idle.
         append.RecordRound(request.Round);
         state.QuietFor = TimeSpan.Zero;
         SnapshotId snapshot = request.Snapshot;

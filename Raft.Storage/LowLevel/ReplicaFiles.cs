@@ -85,8 +85,8 @@ public sealed class ReplicaFiles : IDisposable
     public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
 
     /// <summary>
-    /// Whether this node is a witness: a voter whose log holds no payloads. An empty marker file records that, because
-    /// the log does not show this node's role until it contains the entry that added the node.
+    /// Whether this node is a witness: a voter whose log holds no payloads. The log does not show this node's role
+    /// until the entry that added the node has arrived, so an empty marker file records the role.
     /// </summary>
     internal bool IsWitness
     {
@@ -198,9 +198,9 @@ public sealed class ReplicaFiles : IDisposable
         disk.CreateDirectory(target);
 
         // Move the files in three stages, so that an interruption is safe: the metadata (0), the snapshot and other
-        // files (1), and the log (2). Without the metadata, the node cannot come back with its old identity and a
-        // partial log. And while a log file is left without metadata, the node refuses to start at all. The lock file
-        // stays, because it is held and Windows cannot move it.
+        // files (1), and the log (2). The metadata moves first, so that the node cannot restart with its old identity
+        // and a partial log. The log moves last, because a log file without metadata keeps the node from starting in a
+        // half-emptied directory. The lock file stays, because Windows cannot move it while it is held.
         string snapshotName = System.IO.Path.GetFileName(Snapshots.Path);
         IEnumerable<IGrouping<int, string>> stages = disk.List(Path)
             .Where(name => name == snapshotName || name.StartsWith("raft.", StringComparison.Ordinal) || IsLog(name))

@@ -9,9 +9,9 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// Truncating the log and keeping the identity would be unsafe: the node could then vote for a candidate that lacks an
-/// entry that it had acknowledged. The files are archived only if another node stays the leader while this node is
-/// down. That proves that the other members form a majority and have every committed entry. Otherwise the damaged files
-/// may be the best copy left.
+/// entry that this node had acknowledged. The files are archived only if another node stays the leader while this node
+/// is down. That proves that the other members form a majority and have every committed entry. Otherwise the damaged
+/// files may be the best copy left.
 /// </remarks>
 internal sealed class DamageRecovery(MembershipContext context, ClusterFormation formation)
 {
@@ -73,7 +73,8 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
     /// <inheritdoc cref="ClusterMembership.ArchiveDamagedNode"/>
     public void ArchiveFiles()
     {
-        // The name includes the time, because a learner rejoins under the same id and may be damaged again.
+        // A learner rejoins under the same id, and its files may be damaged again. The time in the folder name keeps
+        // the two archives apart.
         string folder = string.Create(
             CultureInfo.InvariantCulture, $"damaged-node-{context.NodeId}-{Platform.UtcNow:yyyyMMdd'T'HHmmss}");
         context.Logger.LogWarning(

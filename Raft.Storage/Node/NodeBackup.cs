@@ -12,9 +12,9 @@ internal static class NodeBackup
     private const int BufferSize = 64 * 1024;
 
     /// <summary>
-    /// Runs <paramref name="write"/> against a pipe, and copies the pipe to the destination. The writer never sees the
-    /// destination, so nothing is written there after this method has completed. If the writer is still running by
-    /// then, its next write fails.
+    /// Runs <paramref name="write"/> against a pipe, and copies the pipe to the destination. The callback has no access
+    /// to the destination, so nothing reaches the destination after this method has completed. If the callback is still
+    /// running at that point, its next write to the pipe fails.
     /// </summary>
     public static async Task CopyAsync(Func<Stream, Task> write, Stream destination, CancellationToken cancellation)
     {

@@ -167,8 +167,9 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until all initial members vote and know the leader. Joining needs heartbeats, but a test cannot advance
-    /// its fake clock before StartAsync returns. So this method advances Raft's timers by the real time that passes.
+    /// Waits until all initial members vote and know the leader. Joining needs heartbeats, but a test that uses a fake
+    /// clock cannot advance that clock before StartAsync returns. So this method advances Raft's timers itself, by the
+    /// real time that passes.
     /// </summary>
     internal async Task BootstrapAsync()
     {

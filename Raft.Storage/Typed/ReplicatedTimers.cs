@@ -27,7 +27,8 @@ internal sealed class ReplicatedTimers
     private long _sequence;
 
     // The time of the latest entry that set a timer. Entry times never decrease, so if an earlier leader had a fast
-    // clock, this time may be ahead of this node's clock. It then counts as the current time.
+    // clock, this time may be ahead of this node's clock. FindDue therefore takes the later of the two as the current
+    // time.
     private long _latestEntryTime;
 
     /// <summary>The number of timers that have not fired.</summary>

@@ -221,8 +221,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         while (ApplyLoop.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
-        // A dataset that would replace all keys may have been received only in part. Discard it, because it can never
-        // be completed.
+        // The node may have been in the middle of receiving a dataset that replaces all keys. That transfer can never
+        // finish now, so discard the partial copy.
         ApplyLoop.Invoke(_context.Replacement.DropCopy);
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);

@@ -74,9 +74,9 @@ internal sealed class ReadinessMonitor
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
             MembershipPhase.Joining => "joining",
 
-            // Health probes tolerate a long "loading" state only at startup. After startup, Docker Swarm would kill a
-            // task that stays in that state. So a node that loads a snapshot after startup reports "behind" once it no
-            // longer counts as recently ready.
+            // Health probes tolerate a long "loading" state only at startup. Later, Docker Swarm would kill a container
+            // that keeps reporting it. So a node that loads a snapshot after startup reports "loading" only while it
+            // counts as recently ready, and "behind" after that.
             MembershipPhase.Loading => _hasLoaded && !WasRecentlyReady ? "behind" : "loading",
             _ when state.Leader == 0 => "electing",
             _ when !_formation.IsComplete => "joining",

@@ -9,9 +9,10 @@ namespace Redis.Server.Engine;
 /// command from a RESP2 client therefore needs no wrapper.
 /// </summary>
 /// <remarks>
-/// The wrapper is RESP for the sake of clusters with mixed releases. An older release reads it as an unknown command
-/// and changes nothing. A newer release also changes nothing until all members support RAFT.ONCE
-/// (<see cref="GroupVersion.Once"/>). All members thus agree, and the proposing node need not check their releases.
+/// The wrapper is a RESP request so that it is safe in a cluster whose members run different releases. An older release
+/// reads the wrapper as an unknown command, and applies the entry without changing any data. A newer release likewise
+/// changes no data until all members support RAFT.ONCE (<see cref="GroupVersion.Once"/>). All members thus agree, and
+/// the proposing node need not check their releases.
 /// </remarks>
 internal static class OncePayload
 {

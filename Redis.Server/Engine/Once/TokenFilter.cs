@@ -49,7 +49,8 @@ internal sealed class TokenFilter
     private int WordIndex(ulong hash) => (int)(((hash >> 32) * (ulong)_words.Length) >> 32);
 
     /// <summary>
-    /// The token's six bits within its word. C# uses only the low six bits of a 64-bit shift's count.
+    /// Returns a mask of the six bits that represent the token in its word. The shift counts need no masking, because
+    /// C# takes the count of a 64-bit shift modulo 64.
     /// </summary>
     private static ulong BitsOf(ulong hash)
     {

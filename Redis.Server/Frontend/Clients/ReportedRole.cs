@@ -36,7 +36,7 @@ internal sealed class ReportedRole(ClientServices services)
     private (bool Serves, FollowerRole Option) _announced;
 
     // Whether a client was told "replica" while this node served no writes. Such an outage may begin and end between
-    // two ticks, and the client must still be disconnected afterwards.
+    // two ticks, so OnTick would see no change. This flag makes OnTick disconnect the client anyway.
     private volatile bool _hasReportedOutage;
 
     /// <summary>

@@ -87,8 +87,8 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     }
 
     /// <summary>
-    /// Discards the cached verdict before each batch. Within a batch the verdict can be shared, because all requests of
-    /// the batch arrived before it was computed.
+    /// Discards the cached verdict before each batch. The requests of one batch all arrived before the verdict was
+    /// computed, so they can share it.
     /// </summary>
     public void ForgetVerdict() => _hasVerdict = false;
 
@@ -280,9 +280,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     /// <summary>
     /// Whether this node may reply READONLY itself. The cluster is read-only during a restore, or while it follows
     /// another Redis. A lagging node may still be replaying a restore that ended long ago, so normally only an
-    /// up-to-date leader refuses a write. Other nodes pass the write on, and it is checked when it is applied. That is
-    /// too late to refuse a transaction as a whole. So inside MULTI, any node that has caught up refuses the write
-    /// itself.
+    /// up-to-date leader refuses a write. Other nodes pass the write on, to be checked when its entry is applied. For a
+    /// transaction, that check comes too late to refuse all of its commands together. So inside MULTI, any node that
+    /// has caught up refuses the write itself.
     /// </summary>
     private bool IsReadOnlyStateCurrent =>
         client.Transaction.IsOpen

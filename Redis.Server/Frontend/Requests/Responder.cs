@@ -84,8 +84,8 @@ internal sealed class Responder
 
     /// <summary>
     /// Called just before the log entry of a client's write is applied. Answers the client's earlier requests, and
-    /// returns the write. Earlier reads need no confirmed read index here: the entry was committed after they arrived,
-    /// so the state just before the entry is recent enough.
+    /// returns the write. The client's earlier reads need no confirmed read index here. The entry was committed after
+    /// those reads arrived, so the state just before the entry is recent enough for them.
     /// </summary>
     /// <param name="stream">The client.</param>
     /// <param name="number">The write's sequence number in the stream.</param>
@@ -185,9 +185,9 @@ internal sealed class Responder
     /// </remarks>
     public bool TryDelayNewPassword(RequestStream stream, ClientRequest write, long entryTime)
     {
-        // Only EXEC (whose Command is null) and ACL SETUSER can set a password. Deferring their reply is safe, because
-        // the connection submits no further request until they are answered. LockedAt is the timestamp of the entry
-        // that set the password.
+        // Only EXEC (whose Command is null) and ACL SETUSER can set a password. The connection submits no further
+        // request until such a command is answered, so deferring the reply is safe. LockedAt is the timestamp of the
+        // entry that set the password.
         bool mayChangeUsers = write.Command is null ? !stream.Client.IsProxied
             : write.Command.Form?.ClientCommand == AclCommands.SetUser;
         if (!mayChangeUsers || _context.Users.LockedAt != entryTime)

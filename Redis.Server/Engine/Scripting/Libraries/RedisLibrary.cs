@@ -40,8 +40,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         Run = run;
         Version = 2;
-        // A script that runs as a read may fail when this node runs out of memory. A script in a log entry must not
-        // fail for that reason, because replicas would diverge.
+        // A script that runs as a read is allowed to fail if this node runs out of memory. A script in a log entry must
+        // not fail for that reason, because replicas would diverge.
         _frame.CanBeDropped = _reply.CanBeDropped = !context.IsApplying;
     }
 
@@ -121,7 +121,10 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         }
     }
 
-    /// <summary>Runs a query about this node. The script gets the leader's reply.</summary>
+    /// <summary>
+    /// Runs a command that asks about the node itself. Each node would answer differently, so a replicated script gets
+    /// the leader's reply on every replica.
+    /// </summary>
     private void RunNodeLocal(NodeLocalHandler handler, CommandArgs args)
     {
         using RespWriter localReply = new() { Version = Version };
@@ -130,7 +133,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     }
 
     /// <summary>
-    /// Runs an ordinary command whose reply differs between nodes. The script gets the leader's reply.
+    /// Runs an ordinary command whose reply differs between nodes. A replicated script gets the leader's reply on every
+    /// replica.
     /// </summary>
     private void RunWithLeaderReply(Command command, CommandArgs args)
     {
@@ -231,8 +235,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
     /// <summary>
     /// Whether the written data exceeds the script's size limit. A writer discards its data (IsDropped) only when it
-    /// has to grow past the limit. That depends on its buffer's capacity, which differs between nodes, so the length is
-    /// checked too.
+    /// has to enlarge its buffer past the limit. Buffer capacities differ between nodes, so on some nodes the oversized
+    /// data may fit and not be discarded. Checking the length too gives the same result on every node.
     /// </summary>
     private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > machine.MaxResultLength;
 

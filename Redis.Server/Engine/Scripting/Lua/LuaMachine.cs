@@ -121,7 +121,7 @@ internal sealed unsafe class LuaMachine : IDisposable
             if (ScriptMemory <= _memoryLimit)
                 return false;
             // Collect garbage, unless the script paused inside an allocation (PendingBytes is not 0). In that case Lua
-            // has just collected it.
+            // has just run a collection itself.
             if (_heap.PendingBytes == 0)
                 _ = LuaApi.lua_gc(_hookThread, LuaApi.CollectAll);
             return ScriptMemory > _memoryLimit;
@@ -323,8 +323,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         int results;
         try
         {
-            // A script may catch the error of a node fault with pcall and run on briefly. Refuse all its calls from
-            // then on.
+            // After a node fault, the script may catch the resulting Lua error with pcall and keep running briefly. So
+            // once a fault is recorded, every further call to a managed function fails.
             results = machine._failure is not null ? machine.RaiseFailure(lua)
                 : machine._functions[(int)LuaApi.lua_tointegerx(state, LuaApi.RegistryIndex - 1, null)](lua);
         }

@@ -82,7 +82,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         for (; IsIn(block, end); end = nodes.Next(end))
             liveBytes += nodes.ValueAt(end).Pack.Capacity;
 
-        // Keep the block if more than a quarter of it is in use. Keep the first block of a long stream until it is
+        // Keep the block if more than a quarter of it is in use. Keep a long stream's first block until that block is
         // empty, because its nodes will be trimmed soon anyway.
         if (liveBytes > (nodes.IsNone(before) && streamBytes > MaxBlockSize ? 0 : block.Length / 4))
             return 0;

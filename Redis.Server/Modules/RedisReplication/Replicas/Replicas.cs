@@ -12,8 +12,8 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </remarks>
 internal sealed class Replicas : IDisposable
 {
-    // Each renewal also sends the replicas a command, which serves as a keepalive: by default a replica disconnects
-    // after a minute of silence.
+    // By default, a replica disconnects after a minute of silence. Each renewal of the lease also sends the replicas a
+    // command, so renewals serve as keepalives.
     private static readonly TimeSpan RenewalInterval = TimeSpan.FromSeconds(10);
 
     // How long the feed continues after the last renewal, so that replicas can reconnect with a partial resync.

@@ -17,9 +17,10 @@ internal readonly record struct KeyBatch(List<byte[]> Keys, bool IsLarge);
 /// entry stores them. The source's Moved entry deletes them, after which the source redirects clients with ASK.
 /// </para>
 /// <para>
-/// If the import fails or times out, a Release entry unlocks the keys, as does a change of leader. The import may still
-/// arrive, so the source remembers the keys (<see cref="MovingKeys"/>), and the target refuses imports older than the
-/// latest it has applied (<see cref="Imports"/>). A large value is copied before it is locked (<see cref="LiveCopy"/>).
+/// If the import fails or times out, a Release entry unlocks the keys. A change of the source's leader also unlocks
+/// them. The import may still reach the target afterwards, so the source remembers the keys (<see cref="MovingKeys"/>),
+/// and the target refuses imports older than the latest it has applied (<see cref="Imports"/>). A large value is copied
+/// before it is locked (<see cref="LiveCopy"/>).
 /// </para>
 /// </remarks>
 internal sealed class KeyMigration(
@@ -29,7 +30,8 @@ internal sealed class KeyMigration(
     public const string BusyError = "ERR RedisRaft only supports one concurrent migration currently";
     public const string UnlockError = "ERR Unable to unlock/delete migrated keys, try again";
 
-    // Small batches are locked briefly, but each costs three entries.
+    // The batch size is a trade-off: a smaller batch keeps its keys locked for less time, but every batch costs three
+    // log entries.
     private const long BatchBytes = 256 * 1024;
     private const int BatchKeys = 1000;
 

@@ -224,7 +224,7 @@ internal sealed class Reshard
             RespReply reply = _groups[batch.From].Call("RAFT.SHARDGROUP", "MIGRATE", text);
             if (reply.IsError)
             {
-                // An earlier migration is still copying a large value.
+                // BusyError means that an earlier migration is still copying a large value, so it counts as progress.
                 if (reply.Text == KeyMigration.BusyError)
                     lastProgress = start;
 

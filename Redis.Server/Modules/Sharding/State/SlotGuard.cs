@@ -79,8 +79,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         Inspect(command, args);
         if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
         {
-            // The script is cached in this group before SCRIPT LOAD is forwarded, so that EVALSHA works even while the
-            // coordinator is unreachable.
+            // SCRIPT LOAD will be forwarded to the coordinator. Cache the script in this group first, so that EVALSHA
+            // works here even while the coordinator is unreachable.
             int replyAt = context.Reply.Length;
             context.Run(command, args);
             context.Reply.Truncate(replyAt);
@@ -211,7 +211,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (_isCrossSlot)
             return CrossSlot;
 
-        // A restored group may still have users that have since been deleted, and keys of slots that have moved.
+        // A group that was restored from a backup may hold users that were deleted after the backup, and keys of slots
+        // that have since moved to another group.
         if (state.IsRestored && (_slot != NoSlot
             || (context.Version >= GroupVersion.OrderedMetadata && (_kinds & ~CommandKinds.Other) != 0)))
         {
