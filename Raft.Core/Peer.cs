@@ -64,8 +64,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public EntryId Acknowledged { get; private set; } = acknowledged;
 
     /// <summary>
-    /// The latest round in which the peer acknowledged <see cref="Match"/>. A rejection from a later round cannot be
-    /// stale, and so proves that the peer has lost entries.
+    /// The latest round in which the peer acknowledged <see cref="Match"/>. If the peer rejects already acknowledged
+    /// entries in a later round, the rejection cannot be stale. It then proves that the peer has lost those entries.
     /// </summary>
     public long MatchRound { get; private set; }
 

@@ -2,7 +2,7 @@ namespace Raft.Storage;
 
 /// <summary>
 /// Tracks the free disk space available to the log. The file system is queried only occasionally; in between, the
-/// growth of the log's files is subtracted.
+/// growth of the log's files is subtracted from the last result.
 /// </summary>
 internal sealed class FreeSpaceTracker
 {

@@ -30,8 +30,8 @@ internal sealed class LogRecovery
     private readonly EntryTable _entries = new();
     private readonly RaftLogOptions? _options;
 
-    // The last compacted entry, according to the records replayed so far. While the replay still lacks entries from
-    // deleted segments, _entries.Base is ahead of this field.
+    // The last compacted entry, according to the records replayed so far. _entries.Base can be ahead of this field: the
+    // entries between the two were in deleted segments, and the record of their compaction has not been replayed yet.
     private EntryId _base;
 
     // Whether a Start record, with which every segment begins, has been replayed.
@@ -323,8 +323,9 @@ internal sealed class LogRecovery
     }
 
     /// <summary>
-    /// Rewrites the records that are not proven durable. They may exist only in the page cache, marked clean by an
-    /// fsync that failed in an earlier run. A sync alone would then report success and write nothing.
+    /// Rewrites the records that are not proven durable. If an fsync failed in an earlier run, these records may exist
+    /// only in the page cache, in pages that are marked clean. A sync alone would then report success and write
+    /// nothing.
     /// </summary>
     private void RewriteUnproven(SegmentFile segment)
     {

@@ -69,8 +69,8 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
     }
 
     /// <summary>
-    /// If <paramref name="expectsLeader"/> is false, this node has gone too long without a reachable leader. In that
-    /// case, fails the reads that are waiting for a leader.
+    /// Fails the reads that are waiting for a leader if <paramref name="expectsLeader"/> is false, which means that
+    /// this node has gone too long without a reachable leader.
     /// </summary>
     public void OnTick(bool expectsLeader)
     {

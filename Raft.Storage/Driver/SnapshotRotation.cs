@@ -13,8 +13,8 @@ namespace Raft.Storage.LowLevel;
 /// </remarks>
 internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeProvider time)
 {
-    // The value of PermittedNode while no member has permission. The value 0 is different: it permits every member. It
-    // comes from a leader of an earlier release, which has no rotation.
+    // The value of PermittedNode while no member has permission. It cannot be 0, because 0 permits every member. A
+    // leader of an earlier release has no rotation, and its messages yield 0.
     private const long Nobody = -1;
 
     // On the leader: the followers that request permission, in order of arrival. The first is served first.
@@ -33,8 +33,9 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         set => Volatile.Write(ref _permittedNode, value);
     }
 
-    // There is a pause of one heartbeat interval after each snapshot. The pause lets the leader see the release before
-    // the same member asks again. It also lets that member catch up before the next member starts its snapshot.
+    // There is a pause of one heartbeat interval after each snapshot. The pause lets the leader see that a member has
+    // given its permission back before that member asks again. The pause also lets that member catch up before the next
+    // member starts its snapshot.
     private bool IsPausing => time.Milliseconds() < _endedAt + heartbeat.TotalMilliseconds;
 
     /// <summary>Requests permission; true once this member has it.</summary>

@@ -54,8 +54,8 @@ internal sealed class DurableState<TResult>(IDurableStateMachine<TResult> machin
             }
         }
 
-        // Snapshot files are staged in the data directory. In tests that directory may exist only in memory; null then
-        // selects the system's temporary directory.
+        // Snapshot files are staged in the data directory. In tests that directory may exist only in memory. _staging
+        // is then null, which selects the system's temporary directory.
         _staging = options.Disk is null ? files.Directory.PathOf(StagingName) : null;
         if (_staging is not null)
             StagingDirectory.Delete(_staging);

@@ -8,7 +8,7 @@ internal struct TimeSlice
 {
     private const int Milliseconds = 5;
 
-    // With this many unread bytes a connection yields at once, because processing them takes a whole slice.
+    // A connection with at least this many unread bytes yields at once, because processing them takes a whole slice.
     private const int MaxBytes = 1024 * 1024;
 
     // 0 until the slice has started.

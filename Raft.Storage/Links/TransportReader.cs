@@ -143,8 +143,8 @@ public sealed class TransportReader
         (_minCapacity, _maxIdleCapacity, _areLengthsExact) = (minCapacity, maxIdleCapacity, true);
 
     /// <summary>
-    /// Stops reusing the current buffer, so that the caller may keep the bytes that it consumed last. False if they are
-    /// in the pipe's memory, or a pending read uses the buffer.
+    /// Stops reusing the current buffer, so that the caller may keep the bytes that it consumed last. Does nothing and
+    /// returns false if those bytes are in the pipe's memory, or if a pending read uses the buffer.
     /// </summary>
     internal bool TryDetachConsumed()
     {
@@ -239,8 +239,9 @@ public sealed class TransportReader
         if (wanted <= _buffer.Length - _end)
             return;
 
-        // Without exact lengths, a request with many arguments needs a little more space after each read. Compacting
-        // each time would be quadratic, so a buffer that is more than half full grows instead.
+        // If the message's full length is unknown, as for a request with many arguments, a little more space is needed
+        // after each read. Compacting each time would be quadratic, so a buffer that is more than half full grows
+        // instead.
         ReadOnlySpan<byte> unread = Unread.Span;
         if (length + wanted <= _buffer.Length && (_areLengthsExact || length <= _buffer.Length / 2))
         {

@@ -166,7 +166,7 @@ public sealed class SnapshotManager
             return false;
 
         if (_replica.Digests.IsDiverged)
-            return false; // this state differs from the majority's; the old snapshot and log may be right
+            return false; // this node's state has diverged, so keep the old snapshot and log, which may be right
 
         long size = _replica.Files!.Log!.FileSize;
         return _options.SnapshotInterval is { } interval
@@ -184,21 +184,22 @@ public sealed class SnapshotManager
 
         long limit = _replica.Disk.LogLimit;
 
-        // A log that is over its limit, and has grown by a quarter of the limit, cannot wait. Otherwise wait until the
-        // leader grants this member its turn (Rotation).
+        // If the log is over its limit and has grown by a quarter of that limit, take the snapshot at once. Otherwise
+        // wait until the leader grants this member its turn (Rotation).
         return (size > limit && growth > limit / 4) || (growth >= interval && _replica.Rotation!.TryAcquire());
     }
 
     /// <summary>
-    /// Whether a snapshot is due, for members that take snapshots independently. A follower that is receiving the
-    /// latest snapshot would have to start over with a new one, and would never finish if writes are faster than its
-    /// link. So the new snapshot is postponed until the log reaches a hard limit.
+    /// Whether a snapshot is due, for members that take snapshots independently. A new snapshot forces a follower that
+    /// is still receiving the previous one to start over. If writes are faster than its link, that follower would never
+    /// finish. So during a transfer, the new snapshot is postponed until the log reaches a hard limit.
     /// </summary>
     private bool ExceedsLimit(long size)
     {
         long limit = _replica.Disk.LogLimit;
 
-        // If free disk space has lowered the limit below the configured one, the hard limit is only 25% higher.
+        // If a shortage of disk space has lowered the limit below the configured one, the hard limit is only 25% above
+        // the lowered limit.
         long hardLimit = limit < _format.MaxLogBytes ? limit + (limit / 4) : TransferLimitFactor * limit;
         return size > limit && MayRetry()
             && (size > hardLimit || !_replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false));

@@ -43,14 +43,14 @@ internal sealed class MemberRemoval(MembershipContext context)
         IReadOnlyList<Member> members = context.Configuration.Members;
         Member[] others = [.. members.Where(member => member.Id != self)];
 
-        // This node's own configuration no longer lists it, which proves the removal.
+        // If this node is missing from its own configuration, the removal is proven.
         if (others.Length == members.Count)
             return null;
 
         if (others.Length == 0)
             return $"node {self} is the only member of its cluster: there would be none without it";
 
-        // The notification can arrive before the other members have applied the removal.
+        // Ask the other members repeatedly, because the notification can arrive before they have applied the removal.
         using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ResponseTimeout);
         while (!limit.IsCancellationRequested)
         {

@@ -11,7 +11,8 @@ namespace Raft.Storage;
 internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, INodeHost host, ILogger logger)
     : IDisposable
 {
-    // A warning's text depends on the peer's certificate, so an unauthenticated peer could grow _warned without bound.
+    // Limits the size of _warned. A warning's text depends on the peer's certificate, so without a limit an
+    // unauthenticated peer could grow the set indefinitely.
     private const int MaxRememberedWarnings = 100;
 
     private readonly Lock _lock = new();

@@ -10,8 +10,8 @@ namespace Raft.Storage;
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
-    // A forwarded entry starts with a header that holds its proposal id. These 16 bytes, which no program writes by
-    // chance, begin that header.
+    // A forwarded entry starts with a header that holds its proposal id. The header begins with these 16 bytes, which a
+    // payload is very unlikely to begin with by chance.
     private static readonly byte[] ProposalHeaderPrefix =
         [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
 
@@ -96,7 +96,7 @@ internal sealed class NodeMember
 
     /// <summary>
     /// Whether a new cluster still waits for some of its initial members. The node accepts no proposal meanwhile,
-    /// because the entry would be acknowledged with only a single copy on disk.
+    /// because an entry could be acknowledged while only one node has it on disk.
     /// </summary>
     public bool IsBootstrapping
     {
@@ -313,8 +313,8 @@ internal sealed class NodeMember
         bool mustQueueAfterForwarded = _driver.Forwarding.HasProposals;
         if (!mustQueueAfterForwarded)
         {
-            // The driver strips one proposal id header per entry, so a payload that happens to begin with the header's
-            // prefix needs a real header in front of it.
+            // If a payload happens to begin like a proposal id header, the driver would strip those bytes. The driver
+            // strips only one header per entry, so a real header in front protects the payload.
             byte[] entry = payload.AsSpan().StartsWith(ProposalHeaderPrefix) ? _driver.WithHeader(payload) : payload;
             ProposeResult result = Append(server, entry, out EntryId id);
             if (result == ProposeResult.Accepted)

@@ -28,8 +28,8 @@ internal enum Verdict
 /// </summary>
 /// <remarks>
 /// The objects of successful proposals are pooled, so a request that has been answered may already be in use for
-/// another call. It must not be answered again, except by a node that is stopping. The methods are thread-safe. Only
-/// the <see cref="RequestQueue"/> sets the properties, under its lock.
+/// another call. An answered request must therefore not be answered again, except by a node that is stopping. The
+/// methods are thread-safe. Only the <see cref="RequestQueue"/> sets the properties, under its lock.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
@@ -59,7 +59,7 @@ internal abstract class Request : IThreadPoolWorkItem
     public RequestQueue? Queue { get; set; }
 
     /// <summary>
-    /// The request's node in the queue's deadline list. It is removed from the list when the request expires.
+    /// The request's element in the queue's linked list of deadlines. The element is removed when the request expires.
     /// </summary>
     public LinkedListNode<Request> DeadlineNode { get; }
 

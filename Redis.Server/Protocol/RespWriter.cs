@@ -319,8 +319,8 @@ internal sealed class RespWriter : IDisposable
     public void PushHeader(int count) => NumberLine(Version == 3 ? (byte)'>' : (byte)'*', count);
 
     /// <summary>
-    /// The start of an attribute of <paramref name="pairs"/> pairs. Only in RESP3: RESP2 has none, so do not write its
-    /// pairs.
+    /// The start of an attribute of <paramref name="pairs"/> pairs. RESP2 has no attributes, so for a RESP2 client
+    /// write neither this header nor the pairs.
     /// </summary>
     public void AttributeHeader(int pairs) => NumberLine((byte)'|', pairs);
 

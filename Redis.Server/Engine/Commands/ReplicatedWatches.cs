@@ -45,7 +45,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     /// </summary>
     public const long Lifetime = 10_000;
 
-    // Bounds the retries when the cluster is so slow that the watch expires before each attempt.
+    // Limits the retries. In a very slow cluster, the replicated watch could expire before every attempt.
     private const int MaxAttempts = 5;
     private const string Field = "raft-watches";
 

@@ -2,8 +2,8 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Parses the optional headers that wrap a request in a log entry. The fields are listed from the outermost header to
-/// the innermost. An entry begins with its proposal id (<c>ProposalIdPayload</c>), which the caller must have stripped
-/// already.
+/// the innermost. The entry's proposal id (<c>ProposalIdPayload</c>) precedes these headers, and must be stripped
+/// before the payload is passed to the constructor.
 /// </summary>
 internal readonly ref struct Envelope
 {
@@ -11,7 +11,8 @@ internal readonly ref struct Envelope
     public readonly ReadOnlySpan<byte> Watched;
 
     /// <summary>
-    /// Whether the entry carries <see cref="User"/>, whose permissions are then checked when the entry is applied.
+    /// Whether the entry carries <see cref="User"/>, which identifies the user who sent the request but holds no ACL
+    /// rules. If so, that user's permissions are checked when the entry is applied.
     /// </summary>
     public readonly bool HasUser;
 
@@ -34,8 +35,9 @@ internal readonly ref struct Envelope
     public readonly ScriptLimits Limits;
 
     /// <summary>
-    /// Whether the entry carries <see cref="Caller"/>. Only scripts and SORT need it, because they check further
-    /// permissions while they run. It is omitted for a user without ACL restrictions.
+    /// Whether the entry carries <see cref="Caller"/>, which unlike <see cref="User"/> includes a copy of the user's
+    /// ACL rules. Only scripts and SORT need that copy, because they check further permissions while they run. The copy
+    /// is omitted for a user without ACL restrictions.
     /// </summary>
     public readonly bool HasCaller;
 
@@ -79,8 +81,9 @@ internal readonly ref struct Envelope
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
-        // A resumed command's deadline refers to this group's clock. Also, the caller may put an ASKING header in front
-        // of the result, and an ASKING header must not precede the header of a resumed command.
+        // The header of a resumed command is stripped for two reasons. Its deadline refers to this group's clock. Also,
+        // the forwarding code may put an ASKING header in front of the result, and an ASKING header must not precede
+        // the header of a resumed command.
         ResumedPayload.Take(ref payload, out _);
         return payload;
     }

@@ -40,8 +40,8 @@ internal sealed class SnapshotView : IDisposable
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
     private int _sectionIndex;
 
-    // The database last selected in the file. This covers both outputs, because the content of _earlyOutput is later
-    // appended to _output.
+    // The database last selected in the file. One field serves both _output and _earlyOutput, because the content of
+    // _earlyOutput is later appended to _output.
     private SnapshotSection? _selectedSection;
     private bool _isEnded;
     private bool _hasWrittenRejectionMarker;
@@ -280,8 +280,8 @@ internal sealed class SnapshotView : IDisposable
     {
         if (_fieldExpiries is not null && value.Object is HashValue { Expiry: { } times })
         {
-            // Old nodes would ignore the field expiries and keep the fields forever, so write an auxiliary field whose
-            // value makes them reject the file.
+            // Old nodes would ignore the separately written expiry times, and keep the hash fields forever. So write a
+            // marker (an RDB auxiliary field) that makes old nodes reject the file.
             if (!_hasWrittenRejectionMarker)
                 RdbFile.WriteField(output, RdbFile.OrderField, RdbFile.OldVersionRejectionMarker);
             _hasWrittenRejectionMarker = true;

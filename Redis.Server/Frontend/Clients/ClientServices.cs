@@ -62,7 +62,7 @@ internal sealed class ClientServices
     public ConnectionHooks Hooks { get; } = new();
 
     /// <summary>
-    /// The replicated state. Apply thread only, except for members that are documented as thread-safe.
+    /// The replicated state. Apply thread only, except for methods and properties that are documented as thread-safe.
     /// </summary>
     public required CommandContext Context { get; init; }
 

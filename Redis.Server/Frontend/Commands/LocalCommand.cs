@@ -73,8 +73,8 @@ internal sealed class LocalCommand : Command
     public Func<ClientConnection, CommandArgs, byte[]?>? OnArrival { get; init; }
 
     /// <summary>
-    /// Produces the reply on the network thread if the client has no other request pending, so that the command works
-    /// while the apply thread is busy.
+    /// Produces the reply on the network thread, so that the command works while the apply thread is busy. Used only if
+    /// the client has no other request pending.
     /// </summary>
     public Func<ClientServices, byte[]>? InlineReply { get; init; }
 

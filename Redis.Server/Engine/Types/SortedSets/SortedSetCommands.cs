@@ -222,8 +222,8 @@ internal static class SortedSetCommands
     }
 
     /// <summary>
-    /// Writes a score from a listpack. A listpack stores whole scores as integers, and Redis 7.0 replies with that
-    /// form.
+    /// Writes a score from a listpack. A listpack stores a score without a fraction as an integer, and Redis 7.0
+    /// replies with that integer's digits.
     /// </summary>
     private static void ReplyPackedScore(RespWriter reply, double score)
     {

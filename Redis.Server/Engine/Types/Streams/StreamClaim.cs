@@ -11,7 +11,10 @@ internal struct StreamClaim
     private bool _isForced;
     private bool _repliesWithIds;
 
-    /// <summary>Whether the claim sets an earlier delivery time, which may wake consumers blocked with CLAIM.</summary>
+    /// <summary>
+    /// Whether the claim sets a delivery time in the past. The entry then counts as idle sooner, which may wake
+    /// consumers that are blocked in XREADGROUP CLAIM.
+    /// </summary>
     public readonly bool IsBackdated(long now) => _deliveryTime < now;
 
     /// <summary>LASTID: a lower bound for the group's last delivered id.</summary>

@@ -186,8 +186,9 @@ internal ref struct StreamCursor
     }
 
     /// <summary>
-    /// Most readers want the newest entries. If the range starts in the second half of the node, judging by the ids,
-    /// this method walks backward from the node's end to the last entry before the range.
+    /// If the ids suggest that the range starts in the second half of the node, walks backward from the node's end to
+    /// the last entry before the range. This shortens the search for most readers, because they want the newest
+    /// entries.
     /// </summary>
     private void SeekFromNodeEnd()
     {

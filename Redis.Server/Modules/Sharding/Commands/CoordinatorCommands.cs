@@ -67,9 +67,9 @@ internal static class CoordinatorCommands
             return null; // this group already orders its own changes
 
         // A metadata change is acknowledged only after every group with slots has stored it. So a group with slots has
-        // all acknowledged changes, and may take over. Migrating slots do not count, because their target groups may
-        // already own them. If all of this group's slots are migrating, the coordinator may therefore have stopped
-        // waiting for this group.
+        // all acknowledged changes, and may take over. But a migrating slot may already belong to its target group. If
+        // all of this group's slots are migrating, the coordinator may have stopped waiting for this group. At least
+        // one slot must therefore be stable.
         ShardGroup group = state.Table!.Own;
         if (state.IsRestored || !own.IsOrdered || !group.HasStableSlots)
         {

@@ -102,7 +102,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
             catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException
                 or OperationCanceledException)
             {
-                // The first failure is normal, because groups are introduced to each other one at a time.
+                // Only a repeated failure is logged. The first failure is normal, because groups are introduced to each
+                // other one at a time.
                 bool isRepeated = retry > MinRetryMilliseconds;
                 apply.Post(() => OnFailed(exception.Message, isRepeated));
             }
@@ -247,8 +248,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
 
         // A group with an unrelated history (lineage) is joining. Merge its users, functions and scripts into this
         // group's metadata before overwriting the joining group's copies. Two kinds of group are not merged, because
-        // their items are outdated: a restored group, and a former member that ran release 0.2.0. The latter could
-        // bring back deleted users.
+        // their items are outdated: a restored group, and a former member that ran release 0.2.0. Merging the former
+        // member's items could bring back deleted users.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
             if (!table.Own.ServesSlots && table.AssignedSlotCount > 0)
@@ -258,8 +259,8 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
                 return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
         }
 
-        // If this entry moves the group to the current coordinator's epoch, fetch its digest again. That digest reveals
-        // any group that got its first slots under the previous coordinator.
+        // If this entry moves the other group to the current coordinator's epoch, fetch that group's digest again. That
+        // digest reveals any group that got its first slots under the previous coordinator.
         return SendEntryAsync(client, _state.Coordination.SyncFor(Digest), theirs.IsSameEpoch(own)
             ? () => Digest = Digest with { Position = own, IsGossiping = false } : Refresh);
     }

@@ -5,8 +5,8 @@ namespace Redis.Server.Modules.Sharding;
 /// coordinator, orders the changes. Groups compare positions to decide whose metadata is newer.
 /// </summary>
 /// <param name="Lineage">
-/// Identifies the history by the log entry that began its first epoch; empty before that. Clusters that were formed
-/// independently have different lineages.
+/// Identifies the history by the log entry that began the history's first epoch. It is empty until that epoch begins.
+/// Clusters that were formed independently have different lineages.
 /// </param>
 /// <param name="Branch">
 /// Identifies a branch of the history by the log entry that began it. When an operator removes a group that has slots,
@@ -45,7 +45,7 @@ internal sealed record MetadataPosition(
         : IsOrdered && (IsSameEpoch(other) ? Version > other.Version
             : Epoch != other.Epoch ? Epoch > other.Epoch : string.CompareOrdinal(Author, other.Author) > 0);
 
-    /// <summary>Whether each position may have acknowledged changes that the other one lacks.</summary>
+    /// <summary>Whether each position may include acknowledged changes that the other one lacks.</summary>
     public bool HasDivergedFrom(MetadataPosition? other) =>
         other is not null && IsOnOtherBranch(other) && !IsAfter(other) && !other.IsAfter(this);
 

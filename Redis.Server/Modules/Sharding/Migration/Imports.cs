@@ -103,7 +103,8 @@ internal sealed class Imports(CommandContext context, ShardState state)
         if (IsDuplicate(slots, number))
             return "";
 
-        // The earlier chunks were deleted, for example by FLUSHALL. The source must start again.
+        // If this is not the first chunk and the key is missing, the earlier chunks were deleted, for example by
+        // FLUSHALL. The source must then start again.
         if (context.Version >= GroupVersion.WholeValues && !ValueCommands.IsFirstPiece(commands)
             && context.Keyspace.Peek(key).IsNone)
         {
@@ -144,8 +145,8 @@ internal sealed class Imports(CommandContext context, ShardState state)
     }
 
     /// <summary>
-    /// Whether an import is older than the slot's latest import. An operator's RAFT.IMPORT has a term but no index, so
-    /// only the terms are compared, and an equal term is accepted.
+    /// Whether an import is older than the slot's latest import. An operator's RAFT.IMPORT has a term but no index. For
+    /// such an import, only the terms are compared, and an equal term is accepted.
     /// </summary>
     private static bool IsStale(ImportNumber number, ImportNumber latest) =>
         number.Lock.Index > 0 ? number.IsBefore(latest) : number.Lock.Term < latest.Lock.Term;

@@ -4,8 +4,9 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The keys that are locked for migration, and the keys in doubt. A key is in doubt if an unfinished attempt may have
-/// left a copy in the target group. Clients must not see that outdated copy. So this group keeps serving the key, even
-/// after it is deleted, until the next attempt overwrites or deletes the copy. Replicated state.
+/// left a copy in the target group. Clients must not see that outdated copy. So this group keeps serving the key until
+/// the next attempt overwrites or deletes the copy, even if a client deletes the key meanwhile. This class is part of
+/// the replicated state.
 /// </summary>
 internal sealed class MovingKeys
 {
