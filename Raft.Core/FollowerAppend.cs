@@ -31,13 +31,13 @@ internal sealed class FollowerAppend(RaftState state)
         }
 
         bool isNewRound = RecordRound(request.Round);
-        // An idle leader announces a longer heartbeat interval (QuietFor), which extends the election timeout. Take it
-        // only from the newest round, so that a delayed request cannot change the timeout.
+        // An idle leader announces a longer heartbeat interval (QuietFor), which extends the election timeout. Take
+        // that interval only from the newest round, so that a delayed request cannot change the timeout.
         if (request.Round == _round)
             state.QuietFor = request.QuietFor;
 
-        // The request names the last entry that this server acknowledged. If the log lacks it, the server was restored
-        // from an old copy of its data.
+        // The request names the last entry that this server acknowledged. If the log lacks that entry, the server was
+        // restored from an old copy of its data.
         state.DetectLostEntries(request.Acknowledged);
         EntryId previous = request.Previous;
         if (previous.Index >= state.Log.Base.Index && !state.Holds(previous))

@@ -164,9 +164,9 @@ public sealed class RaftServer
     {
         get
         {
-            // A follower keeps the usual tick interval in three cases: it awaits a read index, the next tick must
-            // record a message from the leader, or the leader is active (QuietFor is zero). Otherwise only its election
-            // timeout matters.
+            // A follower needs the usual tick interval in three cases: it awaits a read index; it has heard from the
+            // leader since the last tick, so the next tick must restart the election timer; or the leader has not
+            // announced that it is idle (QuietFor is zero). Otherwise only the election timeout matters.
             TimeSpan usual = Options.HeartbeatInterval / 4;
             TimeSpan due = _state.Role == RaftRole.Leader
                 ? (_transfer.IsInProgress ? usual : _replication.UntilDue(usual))
@@ -656,9 +656,9 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Starts an election at once, even if there is a healthy leader. With lease reads, that would break the leader's
-    /// lease. The server then starts a pre-vote instead, and only if it has not heard from a leader recently. Does
-    /// nothing on a leader or a non-voter.
+    /// Starts an election at once, even if there is a healthy leader. Such an election would break the leader's lease.
+    /// So if lease reads are enabled, the server only starts a pre-vote, provided that it has not heard from a leader
+    /// recently. Does nothing on a leader or a non-voter.
     /// </summary>
     public void Campaign()
     {

@@ -42,8 +42,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     {
         if (IsInFlight && message.Term == _largeAppend.Term && message.Previous.Index >= _largeAppend.Previous.Index)
         {
-            // Only entries after the large append are sent. Anything else becomes a heartbeat, so that the large append
-            // is not sent twice.
+            // The large append must not be sent twice. So the lane carries this message only if all its entries come
+            // after the large append. Otherwise the lane carries a heartbeat.
             bool hasLaterEntries = message.Previous.Index >= _largeAppendEnd.Index && !message.Entries.IsEmpty;
             Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _largeAppendEnd), snapshotPermit);
             return HeartbeatFor(message, _largeAppend.Previous);
@@ -53,7 +53,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             return message;
 
         // Open a new lane if there is no usable one. Also replace the lane if an earlier large append is still in
-        // flight. At this point, that means that Raft has changed its term or gone back to earlier entries.
+        // flight. That append is obsolete: this message did not follow it, so Raft has changed its term or gone back to
+        // earlier entries.
         if (IsInFlight || _lane is not { HasEnded: false })
         {
             _lane?.Dispose(); // its queued frames are obsolete

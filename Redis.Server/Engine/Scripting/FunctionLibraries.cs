@@ -33,8 +33,8 @@ internal sealed class FunctionLibraries(Func<ScriptEngine> engine) : ISnapshotPa
     // Estimated overhead per library or function: the name string, the object and the dictionary entry.
     private const int EntryBytes = 200;
 
-    // Shared code is compiled into every part that uses it, so a library's cached parts are limited to this multiple of
-    // its source size.
+    // Shared code is compiled into every part that uses it, so the parts together can be much larger than the library.
+    // The cached parts are therefore limited to this multiple of the library's source size.
     private const int PartCacheSizeFactor = 4;
     private const int MinPartCacheBytes = 1 << 20;
 

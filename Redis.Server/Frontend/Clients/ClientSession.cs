@@ -50,7 +50,8 @@ internal sealed class ClientSession
     /// <summary>
     /// The time, by the leader's clock, at which the client was admitted without a password; 0 if it was not. A lagging
     /// node may admit a client although the cluster already requires a password. Once the node has applied the entry
-    /// that set the password, it uses this time to reject the client (<see cref="ReplicatedUsers.LocksOut"/>).
+    /// that set the password, the node uses this time to decide whether to reject the client
+    /// (<see cref="ReplicatedUsers.LocksOut"/>).
     /// </summary>
     public long AdmittedAt { get; set; }
 

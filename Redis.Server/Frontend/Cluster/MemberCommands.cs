@@ -10,7 +10,8 @@ namespace Redis.Server.Frontend;
 /// </summary>
 /// <remarks>
 /// A handler returns true if it has written the reply, and false if the reply comes later. A helper that fails writes
-/// the error reply itself. So <c>!TryParse(…) || Submit(…)</c> returns true after an error, and false otherwise.
+/// the error reply itself. So <c>!TryParse(…) || Submit(…)</c> returns true if parsing failed, and false once the
+/// request is submitted.
 /// </remarks>
 internal static class MemberCommands
 {

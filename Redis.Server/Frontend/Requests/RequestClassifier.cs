@@ -44,7 +44,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
 
     /// <summary>
     /// Rewrites a request, and queues or stages it. <paramref name="token"/> describes its idempotency token
-    /// (RAFT.ONCE), if any. A frame that still contains the token already has the form that the log needs.
+    /// (RAFT.ONCE), if any. If the frame still contains the token, the command's name and the token already have the
+    /// form that the log needs.
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
@@ -58,8 +59,8 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
             return;
         }
 
-        // ACL SETUSER, ACL DELUSER and CLIENT UNBLOCK can change replicated state. They are then replaced by internal
-        // commands that go through the log.
+        // ACL SETUSER, ACL DELUSER and CLIENT UNBLOCK can change replicated state. A call that does so is replaced by
+        // an internal command that goes through the log.
         if (changesUsers)
         {
             client.Session.OriginalAclRules = setsUser ? UserEntries.TypedRulesByHash(args) : [];

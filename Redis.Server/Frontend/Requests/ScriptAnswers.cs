@@ -77,7 +77,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IRequestHost ho
                 }
 
                 proposedAt = now;
-                // The proposal fails on a follower, but is repeated in case this node becomes the leader.
+                // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
                 host.Consensus.ProposeAsLeader(
                     ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
                 continue;

@@ -86,8 +86,8 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     public void Delete(string name) => Run("delete", name, (process, _) => process.StandardInput.Close());
 
     /// <summary>
-    /// Runs "put". If writing fails, the program is killed before it can mistake the closed pipe for the end of the
-    /// data.
+    /// Runs "put". If writing fails, the program is killed while its input is still open. Otherwise the program would
+    /// take the closed pipe for the end of the data, and store a truncated file.
     /// </summary>
     private void Send(string name, Action<Stream> write) => Run("put", name, (process, onProgress) =>
     {
@@ -140,8 +140,8 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     }
 
     /// <summary>
-    /// Runs the program once. <paramref name="communicate"/> exchanges data with the program. After each transfer, it
-    /// calls its action argument to reset the timeout.
+    /// Runs the program once. <paramref name="communicate"/> exchanges data with the program. It is given an action
+    /// that resets the timeout, and calls that action after each transfer.
     /// </summary>
     private void Run(string verb, string name, Action<Process, Action> communicate)
     {

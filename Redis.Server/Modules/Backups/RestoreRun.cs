@@ -65,8 +65,8 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         if (_plan is not null)
             Assign(_plan);
 
-        // Switch all groups over concurrently. A group that has switched propagates the restored users to the other
-        // groups, which may then reject this tool's credentials.
+        // A group that has switched over propagates the restored users to the other groups, which may then reject this
+        // tool's credentials. So switch all groups over concurrently.
         Task<string>[] ending = [.. _targets.Select(target => Task.Run(target.End))];
         string[] keyCounts = Task.WhenAll(ending).GetAwaiter().GetResult();
         _isDone = true;

@@ -114,8 +114,8 @@ internal sealed class SentinelView(
         byte[] channel = Encoding.ASCII.GetBytes(eventName);
         foreach (string name in Names)
         {
-            // Announce the members' non-TLS ports, because sentinel-port normally does not use TLS. It uses TLS only on
-            // a TLS-only node, where withTls makes no difference.
+            // Announce the members' non-TLS ports, because sentinel-port normally does not use TLS. The exception is a
+            // node that has only TLS ports, and on such a node withTls makes no difference.
             string message = details(name, member => Endpoint(member, withTls: false));
             Channels.Publish(channel, Encoding.UTF8.GetBytes(message));
             PublishToClients(channel, endpoint => details(name, endpoint));

@@ -34,8 +34,8 @@ internal static class HashFieldCommands
 
         bool isDeleted = false;
 
-        // HGETDEL key FIELDS numfields field …: the fields begin at index 4. AddChangedField lists a removed field in
-        // the keyspace notification, and returns its second argument.
+        // HGETDEL key FIELDS numfields field …: the fields begin at index 4. If a field was removed, AddChangedField
+        // lists it in the keyspace notification and returns true.
         context.Reply.ArrayHeader(args.Count - 4);
         for (int index = 4; index < args.Count; index++)
         {

@@ -119,8 +119,8 @@ internal static class StreamAdd
 
     /// <summary>
     /// Returns whether the XADD is a duplicate, and replies with the original entry's id if that is known. An XADD from
-    /// an upstream Redis reaches this method only if it is a duplicate. If it had added an entry, Redis would have
-    /// propagated it with an explicit id.
+    /// an upstream Redis always counts as a duplicate here. When an XADD adds an entry, Redis propagates the command
+    /// with an explicit id, and such a command never reaches this method.
     /// </summary>
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
         ProducerArguments producer)

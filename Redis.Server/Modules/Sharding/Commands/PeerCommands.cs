@@ -23,8 +23,8 @@ internal static class PeerCommands
 
     /// <summary>
     /// KNOWN: replies with the versions of this group's slot table and metadata (<see cref="GroupDigest"/>). A restored
-    /// or joining group uses this reply to decide that it has caught up. So the reply follows a read barrier, which
-    /// keeps a deposed leader from sending stale versions.
+    /// or joining group uses this reply to decide that it has caught up. A deposed leader must therefore not send stale
+    /// versions, so the command is served as a linearizable read.
     /// </summary>
     public static bool Known(ClientConnection client, RespWriter reply) => ShardCommands.Read(client, reply, answer =>
     {

@@ -130,8 +130,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     public ShardWriter SyncFor(GroupDigest theirs)
     {
-        // A coordinator can only lag if its disks were rolled back. It may then have reused version numbers, so it is
-        // sent all items instead of a delta.
+        // If the lagging group is the coordinator, its disks must have been rolled back. It may have reused version
+        // numbers since then, so send it all items instead of a delta.
         MetadataPosition basis = theirs.Position!.Coordinator == theirs.Group && theirs.Position.IsSameEpoch(_epoch)
             ? theirs.Position with { Version = 0 } : theirs.Position;
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
@@ -184,7 +184,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         }
 
         // Whether the change removes a group or takes all its slots by force. A group whose slots were all migrating
-        // normally does not count, because it has just finished giving them away.
+        // has just finished giving them away. It counts only if it was removed while this group may be stale.
         bool IsSplitOff(ShardGroup group, bool isStale)
         {
             ShardGroup? now = next.Find(next.Successors.GetValueOrDefault(group.Id, group.Id));
@@ -226,8 +226,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             return "";
 
         // A delta applies only if this group has reached the delta's basis. A full state from another history (lineage)
-        // applies only if this group is still exactly at the basis: the coordinator has merged this group's items up to
-        // that position, and later changes would be lost.
+        // applies only if this group is still exactly at the basis. The coordinator has merged this group's items only
+        // up to the basis, so the full state would erase any later change in this group.
         bool isDelta = basis.IsSameEpoch(next) && basis.Version > 0;
         if (!next.IsAfter(own) || (isDelta ? !own.Includes(basis) : own.Lineage != next.Lineage && own != basis))
             return Outdated;
@@ -254,8 +254,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     private void BeginEpoch(string ownId, long after)
     {
-        // The first epoch has no coordinator until every group's items are merged: a gossiped change and an ordered
-        // one could otherwise overwrite each other.
+        // The first epoch has no coordinator until every group's items are merged. Otherwise a gossiped change and a
+        // change that the coordinator has ordered could overwrite each other.
         _epoch = IsOrdered ? _epoch with { Coordinator = ownId }
             : MetadataPosition.None with { Lineage = EntryName(ownId), Branch = EntryName(ownId) };
         _epoch = _epoch with { Epoch = Math.Max(_epoch.Epoch, after) + 1, Author = ownId };

@@ -5,11 +5,11 @@ using Raft.Storage;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The leader's part of the protocol that gives all groups the same metadata: users, functions and scripts (see <see
-/// cref="Coordination"/>). For every other group, the service keeps a messenger: a connection that fetches the group's
-/// digest. A digest lists the versions of a group's state. The service proposes the entries that the digests call for,
-/// and delays the reply to a metadata change until all groups have committed it. Apply thread only, except where
-/// documented otherwise.
+/// The leader's part of the protocol that gives all groups the same metadata: users, functions and scripts (see
+/// <see cref="Coordination"/>). For every other group, the service keeps a messenger: a connection that fetches the
+/// group's digest. A digest lists the versions of a group's state. From the digests, the service decides which log
+/// entries to propose. It also delays the reply to a metadata change until all groups have committed it. Apply thread
+/// only, except where documented otherwise.
 /// </summary>
 internal sealed class MetadataService : IDisposable
 {
@@ -108,8 +108,8 @@ internal sealed class MetadataService : IDisposable
             if (!_services.Host.Consensus.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
                 return "the others (the leader or the groups have changed)";
 
-            // The change was made before there was a coordinator, and one has been chosen since. If this group serves
-            // slots, the change was merged into the coordinator's history, so wait for the current position instead.
+            // A coordinator may have been chosen only after the change was made. In that case, if this group serves
+            // slots, the change was merged into the coordinator's history. Then wait for the current position instead.
             if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
                 position = Coordination.Position;
 
@@ -216,15 +216,16 @@ internal sealed class MetadataService : IDisposable
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
         // Whether the other group allows this group to take over. While groups gossip, an unreachable group prevents
-        // that, because it may still run release 0.2.0, which cannot follow a coordinator.
+        // the takeover, because that group may still run release 0.2.0, which cannot follow a coordinator.
         bool AllowsTakeOver(GroupMessenger peer) => peer.Digest is { Position: { } theirs } digest
             ? !theirs.IsAfter(own) || (theirs.Lineage != own.Lineage && !digest.ServesSlots)
             : peer.IsExempt && !Coordination.IsGossiping;
     }
 
     /// <summary>
-    /// Whether this restored group has caught up with every other group. A subset is not enough: a slot may have moved
-    /// to any group since the snapshot, and the groups that answer may have been restored too.
+    /// Whether this restored group has caught up with every other group. Catching up with only some groups is not
+    /// enough: a slot may have moved to any group since the snapshot, and the groups that answer may have been restored
+    /// too.
     /// </summary>
     private bool HasCaughtUpWithAllGroups(ShardTable table)
     {
@@ -244,8 +245,8 @@ internal sealed class MetadataService : IDisposable
 
     /// <summary>
     /// Lists the groups that have not reached a position and that have slots according to another group's table; null
-    /// if there is none. This group's table may not show such an owner. The owner may have received its first slots
-    /// under the previous coordinator, or an operator may have removed it from this table only.
+    /// if there is none. This group's own table may not show that such a group has slots. That group may have received
+    /// its first slots under the previous coordinator, or an operator may have removed it from this table only.
     /// </summary>
     private string? DescribeNewOwners(MetadataPosition position)
     {

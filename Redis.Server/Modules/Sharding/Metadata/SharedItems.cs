@@ -48,8 +48,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             Coordination.BranchIfSplit();
 
         // After an operator has split this group off, the group must begin its own branch of the metadata history
-        // before it records changes. Only a change of a user or library begins that branch. A script that is loaded
-        // before then is not recorded.
+        // before it records changes. Only a change of a user or library begins that branch, so a script that is loaded
+        // before such a change is not recorded.
         if (Coordination.IsOrdered ? Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch)
             : state.HasOthers && Coordination.IsGossiping
                 && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
@@ -103,7 +103,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         return true;
     }
 
-    /// <summary>Marks every item and tombstone as changed. In gossip, items with time 0 lose all conflicts.</summary>
+    /// <summary>
+    /// Marks every item and tombstone as changed. If the time is 0, the items lose all conflicts in gossip.
+    /// </summary>
     public void RecordAll(long time)
     {
         foreach (string key in AllKeys.ToArray())
@@ -147,8 +149,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             error = Store(item) is { Length: > 0 } failure ? failure : error;
         }
 
-        // Give each merged change a version. Search all records for version 0, because resolving a conflict between
-        // libraries also changes records that are not among the items.
+        // Give each merged change a version; so far its record has version 0. Search all records, because resolving a
+        // conflict between libraries also changes records that are not among the items.
         foreach (string key in _changes.Keys.Where(key => isOrdered && _changes[key].Version == 0).ToArray())
         {
             Advance();

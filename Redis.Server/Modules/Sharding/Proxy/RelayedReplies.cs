@@ -32,8 +32,8 @@ internal sealed class RelayedReplies(CommandContext context)
 
     /// <summary>
     /// Writes the reply to EXEC. Queued commands that concern only this node or connection run now, and their replies
-    /// replace the other group's placeholders. SELECT (which has a <c>Handler</c>) has already run in the other group,
-    /// and is repeated here only if it succeeded.
+    /// replace the other group's placeholders. SELECT is the exception, recognized by its <c>Handler</c>. It has
+    /// already run in the other group, and is repeated here only if it succeeded there.
     /// </summary>
     private void WriteTransaction(
         RequestStream stream, IReadOnlyList<QueuedLocalCommand> locals, ReadOnlySpan<byte> remote, RespWriter reply)
@@ -67,8 +67,8 @@ internal sealed class RelayedReplies(CommandContext context)
     }
 
     /// <summary>
-    /// Client-side caching: invalidates the keys that the request has read, at once. The other group does not track
-    /// keys for this client, so the client would otherwise never learn that a cached value has changed.
+    /// Client-side caching: immediately tells the client to drop the keys that the request has read. The other group
+    /// does not track keys for this client, so the client would otherwise never learn that a cached value has changed.
     /// </summary>
     private void InvalidateReads(TrackingSession session, ReadOnlySpan<byte> payload)
     {
