@@ -10,8 +10,9 @@ namespace Raft.Core;
 internal sealed class Membership(RaftState state)
 {
     /// <summary>
-    /// Whether both the latest configuration and an entry of this term are committed. Without the second condition, two
-    /// leaders could each commit a change with majorities that do not overlap.
+    /// Whether both the latest configuration and an entry of this term are committed. If a leader could begin a change
+    /// before it has committed an entry of its own term, two leaders could each commit a change with majorities that do
+    /// not overlap.
     /// </summary>
     private bool IsConfigurationCommitted =>
         state.Leadership is { } leadership
@@ -129,7 +130,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Makes a voter a non-voter. For quorums this is the same as removing it, so the majorities overlap.
+    /// Makes a voter a non-voter. For quorums this is the same as removing one voter, so the old and the new majorities
+    /// still overlap.
     /// </summary>
     public ProposeResult Demote(int nodeId, out EntryId id)
     {

@@ -37,8 +37,9 @@ internal sealed class SendWindow
         if (CanMeasure || round < _round)
             return;
 
-        // The base latency is the lowest delay seen. But the link may have become slower, so the estimate is reset
-        // whenever the window has its minimum size. At that size, no data queues on the link.
+        // The base latency is the lowest delay seen. But that value is too low if the link has since become slower.
+        // When the window has its minimum size, no data queues on the link, so the measured delay then becomes the new
+        // base latency.
         TimeSpan delay = now - _sentAt;
         _baseLatency = delay < _baseLatency || Bytes == MinBytes ? delay : _baseLatency;
         TimeSpan queued = delay - _baseLatency;

@@ -136,10 +136,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal uint FirstSegmentInUse => _writer.FirstSegmentInUse;
 
     /// <summary>
-    /// The timestamp of the latest snapshot's last entry. The log's owner sets this property only if the owner repairs
-    /// damage, so that a damaged entry need not be fatal. While the property is null, every read of a damaged entry
-    /// throws. <see cref="TimeAt"/> returns this value in place of a damaged entry's timestamp. Compaction asks only
-    /// for the snapshot's last entry, so it gets the exact value. Status reports get an approximation.
+    /// The timestamp of the latest snapshot's last entry. While this property is null, every read of a damaged entry
+    /// throws. The log's owner sets it only if the owner can repair damage. Once it is set, <see cref="TimeAt"/>
+    /// returns this value in place of a damaged entry's timestamp. The substitute is exact for compaction, which asks
+    /// only about the snapshot's last entry. For status reports it is an approximation.
     /// </summary>
     internal long? SnapshotTime { get; set; }
 

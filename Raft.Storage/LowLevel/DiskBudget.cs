@@ -54,9 +54,10 @@ public sealed class DiskBudget
         (_maxLogBytes, _maxSnapshotBytes, _time, _logger) = (maxLogBytes, maxSnapshotBytes, time, logger);
 
     /// <summary>
-    /// The log size at which a snapshot is due. It is the configured limit, capped at a third of the available space,
-    /// not counting the space for the latest snapshot. Another third is for the next snapshot, which may grow by the
-    /// size of the log, and the last third is for the entries written while that snapshot is taken. Thread-safe.
+    /// The log size at which a snapshot is due. It is the configured limit, capped at a third of the available space.
+    /// The second third is for the next snapshot, which may grow by the size of the log. The last third is for the
+    /// entries written while that snapshot is taken. The available space excludes the reserve, and also the room for a
+    /// second snapshot as large as the latest one. Thread-safe.
     /// </summary>
     internal long LogLimit
     {
@@ -188,8 +189,8 @@ public sealed class DiskBudget
 
     /// <summary>
     /// Reports a new snapshot to Raft, which then compacts the log. Raft normally keeps some entries before the
-    /// snapshot (the "tail") for lagging followers. Its options are changed for this one call, so that the tail fits
-    /// the disk.
+    /// snapshot (the "tail") for lagging followers. This method temporarily changes the server's options, so that the
+    /// tail fits on the disk.
     /// </summary>
     /// <param name="server">This member's server.</param>
     /// <param name="id">The new snapshot.</param>

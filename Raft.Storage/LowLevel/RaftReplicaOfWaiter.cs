@@ -144,10 +144,10 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// deferred to the end of the loop's iteration, so that the batches of all connections share their messages.
     /// </summary>
     /// <param name="content">What the batch may do.</param>
-    /// <param name="state">Is passed to the batch, which then needs no closure.</param>
+    /// <param name="state">Passed to <paramref name="batch"/>, so that the delegate needs no closure.</param>
     /// <param name="batch">
-    /// Makes the calls. Its server argument is null if the replica is not running. An exception from it fails the
-    /// replica.
+    /// The delegate that makes the calls. Its server argument is null if the replica is not running. If the delegate
+    /// throws, the replica fails.
     /// </param>
     public void Submit<TState>(BatchContent content, TState state, Action<RaftServer?, TState> batch)
     {

@@ -66,7 +66,8 @@ internal sealed class MembershipClient(MembershipContext context, MembershipRequ
             if (IsSettled(reply))
                 return (address, reply);
 
-            // Keep the latest reply, except that a transient failure is replaced only by another transient failure.
+            // Keep the latest reply. The exception is a kept transient failure: it shows that a retry may succeed, so
+            // only another transient failure replaces it.
             if (IsTransient(reply) || !IsTransient(result.Reply))
                 result = (address, reply);
         }

@@ -175,7 +175,8 @@ internal sealed class MembershipRequestHandler(
 
         ProposeResult Admit(RaftServer server, out EntryId entry)
         {
-            // Search again: an earlier request of the same node may have added it during the check.
+            // Search the members again: during the check, an earlier join request of this same node may have made it a
+            // member.
             Member? existing = server.Configuration.Members
                 .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId)
                     && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
@@ -222,7 +223,7 @@ internal sealed class MembershipRequestHandler(
             return true;
         }
 
-        // A member that still responds means that two nodes were given one address.
+        // If the existing member still responds, then two nodes were given the same address.
         MembershipReply retry = new(MembershipStatus.Retry, $"node {former.Id} is at {request.Address} already, and "
             + (isAlive ? "has just responded" : "is being removed"));
         EntryProposal remove = (server, out entry) => server.RemoveMember(former.Id, out entry);

@@ -55,7 +55,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     /// <summary>
     /// Starts Raft if the data directory belongs to a cluster member. If the files are damaged and the other members
-    /// have a majority without this node, sets the files aside instead, so that the node joins again as a new member.
+    /// have a majority without this node, this method moves the files to a subdirectory instead. The node then joins
+    /// again as a new member.
     /// </summary>
     /// <param name="isStateUntouched">Whether the state machine is still as it was before the first entry.</param>
     public void Resume(Func<bool> isStateUntouched)
@@ -95,7 +96,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
             if (Files.IsMember)
                 await Cluster.VerifyIdentityAsync().ConfigureAwait(false);
 
-            // This node began to bootstrap a cluster, and was restarted before it finished.
+            // If this node was restarted while it was bootstrapping a cluster, finish the bootstrap.
             if (Files.Identity.IsFounding)
                 await CompleteBootstrapAsync().ConfigureAwait(false);
 
@@ -172,7 +173,8 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         TimeSpan joinTimeout = options.Raft.ElectionTimeout * 4;
         return new MembershipOptions
         {
-            // Members may be listed in any order, so the lowest address bootstraps.
+            // Each node may list the members in a different order. Sort them, so that all nodes agree on who
+            // bootstraps: the node with the lowest address.
             Seeds = [.. options.Members.DefaultIfEmpty(options.Address).Distinct().Order(StringComparer.Ordinal)],
             ClusterName = options.ClusterName,
             Role = options.Role,

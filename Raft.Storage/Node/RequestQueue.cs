@@ -10,8 +10,9 @@ namespace Raft.Storage;
 /// <remarks>
 /// <para>
 /// Batching: a lone caller submits its request to Raft itself. With concurrent callers, submission is queued to the
-/// thread pool instead. Callers that were just answered are ahead in the pool's queue, so they add their next requests
-/// first. All these requests then share one append, or one round of heartbeats.
+/// thread pool instead. The continuations of callers that were just answered are already in the pool's queue, so those
+/// callers add their next requests before the submission runs. All these requests then share one append, or one round
+/// of heartbeats.
 /// </para>
 /// <para>
 /// Order: a proposal that the node cannot accept yet (it has no cluster, or too much is uncommitted) stays at the head
@@ -93,7 +94,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             task = request.Task;
 
             // Reset must come last, because it makes the request answerable again. An apply loop that is stopping may
-            // still hold a reference from the pooled request's previous use, and answer it at once.
+            // still refer to this pooled object from its previous use, and may answer the request as soon as it is
+            // reset.
             request.Reset();
             submitsNow = Add(request, cancellation);
         }

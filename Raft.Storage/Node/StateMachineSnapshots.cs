@@ -107,7 +107,8 @@ internal sealed class StateMachineSnapshots<TResult>(
         Proposals.Restore(content == NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
         StreamSlice machineState = new(state, state.Position, state.Length - state.Position);
-        // A database is restored only if it is older than the snapshot, or its state differs from the majority's.
+        // If the state machine has its own database, restore that database only if it is older than the snapshot, or if
+        // its state differs from the majority's.
         if (durable is null)
             machine.Restore(machineState);
         else if (durable.CheckpointIndex < snapshot.Id.Last.Index || replica().Digests.IsDiverged)

@@ -92,8 +92,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         if (session == 0)
             return;
 
-        // A waiter's IncarnationId is the session that proposed it, or 0 if unknown. With 0, the waiter belongs to the
-        // leader of the term in which it was appended.
+        // A waiter's IncarnationId is the session that proposed the waiter. If the session is unknown (0), the waiter
+        // belongs to the node that was leader when the waiter's entry was appended.
         long ownTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
         bool needsConfirmation = false;
         _hasSuspendedOrphans = false;

@@ -62,8 +62,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         {
             bool isUndamaged = IsUndamaged(store, exception);
 
-            // If the file is undamaged, its format is the problem: an imported file is unsupported, and a snapshot of
-            // this cluster must have been written by a newer release.
+            // If the file is undamaged, this release cannot read its format. An imported file is then reported as
+            // unsupported. A snapshot of this cluster is reported as written by a newer release.
             throw mayImport && fields is null
                 ? isUndamaged ? SnapshotRefusedException.ForUnsupported(store.Path, exception)
                     : SnapshotRefusedException.ForDamagedCopy(store.Path, exception)

@@ -38,9 +38,9 @@ internal sealed class AbsentMembers
         && kind.Any(other => other.Id > absence.Value.NewestId && !_absences.ContainsKey(other.Id))).Key;
 
     /// <summary>
-    /// How many members with the given member's role the cluster should have. Normally this is their current number. If
-    /// some of them are already absent, the current number may include their successors, so the smallest size recorded
-    /// for those absences is used.
+    /// How many members with the given member's role the cluster should have. Normally this is the current number of
+    /// such members. But if some are already absent, that number may count both an absent member and its successor. In
+    /// that case the method uses the smallest intended size that was recorded when one of those absences began.
     /// </summary>
     private int IntendedSize(Member member)
     {

@@ -161,9 +161,10 @@ internal sealed class CommandContext
     public bool SkipsWriteBack { get; set; }
 
     /// <summary>
-    /// Whether the running read will be discarded and repeated. There are three causes. The read may have found an
-    /// expired key, which a log entry must remove first. It may have a result to store (<see cref="NeedsWriteBack"/>).
-    /// Or its reply may be too long for a network thread, so that the apply thread must build it.
+    /// Whether the running read will be discarded and repeated. There are three causes. The read may have found a key
+    /// that has expired by the leader's clock, so that a log entry must first advance cluster time. The read may have a
+    /// result to store (<see cref="NeedsWriteBack"/>). Or its reply may be too long for a network thread, so that the
+    /// apply thread must build it.
     /// </summary>
     public bool WillRunAgain =>
         Reply.IsDeferred || (Databases.LeaderClock > 0 && (Databases.SawExpiredKey || NeedsWriteBack));

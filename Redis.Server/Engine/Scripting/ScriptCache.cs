@@ -156,9 +156,9 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     }
 
     /// <summary>
-    /// Whether the script is roughly in the older half of the LRU list. A read-only call normally runs on one node, and
-    /// cannot update the replicated LRU order. So if the script is near eviction, the call goes through the log to keep
-    /// the script cached.
+    /// Whether the script is near eviction: roughly in the older half of the LRU list. A read-only call normally runs
+    /// on one node, and cannot update the replicated LRU order. So a read-only call of such a script goes through the
+    /// log instead, which marks the script as recently used on every node.
     /// </summary>
     public bool IsNearEviction(CachedScript script) => script.LruNode is not null && _lru.Count > MaxEvalScripts / 2
         && _uses - script.LastUse > MaxEvalScripts / 2;

@@ -19,8 +19,9 @@ internal sealed record BlockedClient(
     public bool IsGroupRead { get; } = Type == RedisType.Stream && IsXReadGroup(Frame);
 
     /// <summary>
-    /// Whether this may be XREADGROUP with CLAIM (any argument "claim" counts). That command also waits for other
-    /// consumers' pending entries to become idle. It must be rechecked at <see cref="WakeAt"/>.
+    /// Whether this may be XREADGROUP with CLAIM (any argument "claim" counts). With CLAIM, the command waits not only
+    /// for new entries, but also for other consumers' pending entries to become idle. The waiter must therefore be
+    /// rechecked at <see cref="WakeAt"/>.
     /// </summary>
     public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame)
         && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
@@ -32,8 +33,8 @@ internal sealed record BlockedClient(
     public long WakeAt { get; set; }
 
     /// <summary>
-    /// Whether serving the command also modifies another key (BLMOVE). Used for WATCH on the node that received the
-    /// command; not replicated state.
+    /// Whether serving the command also modifies another key (BLMOVE). The check of a transaction's watched keys uses
+    /// this flag, which is not replicated state.
     /// </summary>
     public bool WritesSecondKey { get; init; }
 

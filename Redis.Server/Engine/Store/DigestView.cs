@@ -208,7 +208,7 @@ internal sealed class DigestView
     }
 }
 
-/// <summary>The keys of one database in a <see cref="DigestView"/>, and which of them it has added.</summary>
+/// <summary>Tracks which keys of one database a <see cref="DigestView"/> has already hashed.</summary>
 /// <remarks>
 /// One bit per table index records whether the key that was at that index when the digest began has been hashed.
 /// Removing a key moves the table's last key into the gap. Both keys are hashed before that move, so the bits of both

@@ -621,8 +621,9 @@ internal sealed class Keyspace
             || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value
                 && AreAllFieldsExpired(value));
 
-    // The earliest field may have expired by the leader's wall clock, but not yet by cluster time. In that case this
-    // sets SawExpiredKey, so that the read is repeated after a new entry has advanced cluster time.
+    // The field with the earliest expiry may have expired by the leader's wall clock, but not yet by cluster time. In
+    // that case this method sets SawExpiredKey, so that the read is repeated after a new entry has advanced cluster
+    // time.
     private bool AreAllFieldsExpired(RedisObject value)
     {
         _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock

@@ -6,9 +6,9 @@ namespace Redis.Server.Engine;
 /// EXEC, at which point that client has no WATCH in flight.
 /// </remarks>
 /// <param name="onChange">
-/// Called whenever a watched key changes. It is null for a client of this node. It is set for a replicated watch
-/// (<see cref="ReplicatedWatches"/>), in which all nodes track a transaction's keys, so that they agree on whether EXEC
-/// runs.
+/// Called whenever a watched key changes. Null if the set belongs to a client of this node. Non-null if the set is a
+/// replicated watch (<see cref="ReplicatedWatches"/>). In a replicated watch, all nodes track a transaction's keys, so
+/// that they agree on whether EXEC runs.
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {

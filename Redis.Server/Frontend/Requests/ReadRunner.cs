@@ -11,8 +11,8 @@ namespace Redis.Server.Frontend;
 /// have expired by the leader's clock but not yet by cluster time, the timestamp of the last applied entry. The read
 /// then waits for a tick, an entry that only advances cluster time. Second, the read may have a result to cache (the
 /// estimate of PFCOUNT, the script of EVAL_RO), and is then proposed as an entry. A read waits only once, even if the
-/// entry is lost. Its second attempt judges expiry by cluster time alone, which is also correct because the read index
-/// is already confirmed.
+/// entry is lost. Its second attempt judges expiry by cluster time alone. That attempt is still linearizable, because
+/// the read index is already confirmed.
 /// </remarks>
 internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     IRequestHost host)
@@ -158,9 +158,10 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             && loop.ClusterTime < _now;
 
     /// <summary>
-    /// Turns an FCALL into a write, and returns false if that is impossible. The call was classified as a read because
-    /// the function was read-only. The function has since been replaced, and its new version may write. The client's
-    /// requests stay in order, because its connection holds back writes while an FCALL read is in flight.
+    /// Turns an FCALL into a write, and returns false if that is impossible. This is needed if the call was classified
+    /// as a read because its function was read-only, but the function has since been replaced by a version that may
+    /// write. The client's requests stay in order, because its connection holds back writes while an FCALL read is in
+    /// flight.
     /// </summary>
     private bool TryConvertToWrite(RequestStream stream, ClientRequest read)
     {

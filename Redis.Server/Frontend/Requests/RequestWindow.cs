@@ -15,8 +15,9 @@ internal struct RequestWindow
     private const int MaxBatch = 1024;
     private const int MinSize = 4;
 
-    // The target size of one window's replies. A write cannot be delayed until the client reads, so its reply is added
-    // to any bytes still unsent. The target therefore stays well below the limit on unsent bytes.
+    // The target size of one window's replies. A write command must be applied even if the client has not received its
+    // earlier replies yet, so the write's reply adds to the unsent bytes. The target therefore stays well below the
+    // limit on unsent bytes.
     private const double TargetBytes = Responder.MaxUnsentBytes / 4;
 
     private static readonly double TargetNanoseconds = TimeSpan.FromMilliseconds(50).TotalNanoseconds;

@@ -4,8 +4,8 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect as soon as they are parsed, because they decide what the
-/// requests pipelined after them mean. To "stage" a request is to add it, or its ready reply, to the connection's next
-/// batch for the apply thread.
+/// requests pipelined after them mean. To "stage" a request is to add it to the connection's next batch for the apply
+/// thread. If the reply is already known, the reply is staged instead.
 /// </summary>
 internal static class TransactionControl
 {

@@ -6,9 +6,9 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// RAFT.UNBLOCK, the internal command to which CLIENT UNBLOCK is rewritten. Blocked commands such as BLPOP are part of
-/// the replicated state, so ending one takes a log entry. As an entry, it also takes effect before the later commands
-/// of the caller's pipeline or transaction, and its reply says reliably whether the client was unblocked. Clients
-/// cannot call it directly.
+/// the replicated state, so ending one takes a log entry. Because RAFT.UNBLOCK is a log entry, it takes effect before
+/// the later commands of the sender's pipeline or transaction. For the same reason, its reply says reliably whether the
+/// target client was unblocked. Clients cannot call RAFT.UNBLOCK directly.
 /// </summary>
 internal static class UnblockEntry
 {

@@ -20,8 +20,8 @@ namespace Redis.Server.Frontend;
 /// </remarks>
 internal sealed class UserBarrier(ClientServices services)
 {
-    // Requests that end at or before this position in the client's input were sent before the last barrier began, so
-    // they need no new one.
+    // A position in the client's input. Requests that end at or before it were sent before the last barrier began, so
+    // they need no new barrier.
     private long _coveredBytes;
     private long _requestEnd;
 

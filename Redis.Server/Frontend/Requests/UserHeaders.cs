@@ -23,10 +23,10 @@ internal sealed class UserHeaders(ClientServices services)
         if (services.Host.AppliedGroupVersion < GroupVersion.OrderedRights || !services.ReplicatesUsers)
             return null;
 
-        // A lagging node may accept a connection without a password after a log entry has set one. To detect this, the
-        // header carries admittedAt, which is compared with that entry's timestamp. Timestamps never decrease. So once
-        // the last applied entry's timestamp (ClusterTime) has reached admittedAt, every later password change is newer
-        // than the connection, and the header can omit the time.
+        // A lagging node may not yet have applied an entry that sets a password, and so may accept a connection without
+        // one. To detect this, the header carries admittedAt, which is compared with that entry's timestamp. The header
+        // can omit admittedAt once the last applied entry's timestamp (ClusterTime) has reached it. Timestamps never
+        // decrease, so any password change that is still unapplied is then newer than the connection.
         if (admittedAt <= services.Host.ApplyLoop.ClusterTime)
             admittedAt = 0;
 
@@ -51,8 +51,9 @@ internal sealed class UserHeaders(ClientServices services)
         byte[]? own = ForClient(user);
 
         // Keep the one-byte DefaultUser header: it means that the users have never changed, so they cannot be stale. In
-        // a full header, isShared marks the user as replicated through the log. An unknown user is marked too, and
-        // therefore counts as deleted when the entry is applied.
+        // a full header, isShared marks the user as replicated through the log. A user that this node does not know is
+        // also marked as replicated. When the entry is applied, that user is missing from the replicated users, and so
+        // counts as deleted.
         return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
             isShared: services.Users.Replicated.TryFind(user, out _) || services.Users.Find(user) is null);
     }

@@ -30,9 +30,9 @@ internal sealed class BackupCatalog
         _all.ForEach(Assign);
 
         // Each file name holds one group id. The Assign method sorts the backups into clusters by that id, and reads
-        // only the newest manifest for each id. If a group that appears in file names was later removed, one cluster
-        // now looks like two. A cluster's oldest manifest may still list the removed group, so read that manifest too
-        // and merge such clusters.
+        // only the newest manifest for each id. If the group in the older file names was later removed, the newest
+        // manifest no longer lists it, so one cluster looks like two. The oldest manifest of each apparent cluster may
+        // still list the removed group, so read that manifest too, and merge the clusters that share a group.
         foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
         {
             if (oldest.Summary is { } summary)
@@ -162,13 +162,15 @@ internal sealed class BackupCatalog
         HashSet<string> target = [.. targetGroups().Select(id => id[..BackupName.ShortIdLength])];
         Cluster? own = remaining.Find(cluster => cluster.Groups.Overlaps(target));
 
-        // Drop a cluster from which another one was restored: its successor has the newer data.
+        // If one cluster was restored from another's backup, the restored cluster has the newer data, so drop the
+        // original.
         remaining = remaining.FindAll(cluster => cluster == own || !remaining.Exists(other => other.Succeeds(cluster)));
         if (remaining is [var only])
             return only;
 
-        // If another cluster's backups ended before the target's began, that cluster may have been lost, and the target
-        // may be its replacement. The operator must then choose. Otherwise use the target's own backups.
+        // The target is the cluster being restored into. If another cluster's backups ended before the target's backups
+        // began, that other cluster may have been lost, and the target may be its replacement. The operator must then
+        // choose. Otherwise use the target's own backups.
         if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
             return own;
 

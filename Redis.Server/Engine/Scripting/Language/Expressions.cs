@@ -372,8 +372,9 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
 
     /// <summary>
     /// Translates <c>a % b</c> (whose rounding differs in Lua 5.4) or <c>a ^ b</c> to <c>(f(a, b, nameOfA,
-    /// nameOfB))</c>. The names are for error messages. Because they follow b, they also truncate b to one value. The
-    /// outer parentheses prevent a tail call, which would lose the source location.
+    /// nameOfB))</c>. The names are for error messages. They also keep b from being the last argument, so Lua uses only
+    /// the first value of b if b is a call that returns several. The outer parentheses prevent a tail call, which would
+    /// lose the source location.
     /// </summary>
     private void ParseOperatorAsCall(in LuaOperand left, int limit)
     {

@@ -289,7 +289,7 @@ internal struct ListPack
     }
 
     /// <summary>
-    /// Shrinks the slice to the bytes in use, and returns the offset of the freed space in the array.
+    /// Shrinks the slice to the bytes in use, and returns the array offset at which the freed space begins.
     /// </summary>
     public int ShrinkSlice()
     {

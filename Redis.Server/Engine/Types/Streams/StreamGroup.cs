@@ -97,7 +97,8 @@ internal sealed class StreamGroup : INamed
     {
         if (id <= LastDeliveredId)
             return;
-        // Counting up is exact only if no entry between the last delivered one and this one has been deleted.
+        // Incrementing EntriesRead is exact only if no entry between the last delivered one and this one has been
+        // deleted.
         if (EntriesRead != UnknownCount && LastDeliveredId >= stream.FirstId && !stream.HasDeletedFrom(LastDeliveredId))
             EntriesRead++;
         else if (stream.EntriesAdded > 0)

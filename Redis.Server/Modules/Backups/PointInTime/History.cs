@@ -32,7 +32,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         LogRange? end = null;
         foreach (LogRange range in _ranges.Where(range => range.Group == group).OrderBy(range => range.First))
         {
-            // A node's log counts even if it adds no entry: it shows that nothing happened after the index.
+            // A node's log counts even if it ends exactly at the index, because it shows that nothing happened after
+            // that entry.
             if (range.First <= index + 1 && (range.Last > index || (range.Last == index && range.IsNodeLog)))
                 (end, index) = (range, range.Last);
         }

@@ -69,8 +69,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         if (all.Count == 0)
             throw new IOException($"there is no archived log{(cluster.Length > 0 ? $" of cluster {cluster}" : "")}");
 
-        // A new cluster that replaces a lost one may already archive to the same store. To exclude it, prefer groups
-        // whose log begins before the target.
+        // If the cluster was lost, its replacement may already be archiving its own log to the same store. To exclude
+        // the replacement, prefer groups whose log begins before the moment to restore.
         List<string> existing = all.FindAll(group =>
             history.Ranges.Any(range => range.Group == group && target.Includes(range.First, range.From)));
         List<string> candidates = existing.Count > 0 ? existing : all;
