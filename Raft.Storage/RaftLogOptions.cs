@@ -22,7 +22,8 @@ public sealed record RaftLogOptions
     public int SegmentBytes { get; init; } = 16 * 1024 * 1024;
 
     /// <summary>
-    /// Payload bytes of applied entries that are kept in memory; older ones are read from file. Default 64,000,000.
+    /// How many payload bytes of applied entries are kept in memory. Older entries are read from disk. Default
+    /// 64,000,000.
     /// </summary>
     public long MaxCacheBytes { get; init; } = 64_000_000;
 

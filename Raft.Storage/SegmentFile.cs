@@ -18,8 +18,8 @@ namespace Raft.Storage;
 /// defeat that, the checksums in a recycled file are seeded with a random salt.
 /// </para>
 /// <para>
-/// If there is no file to recycle, a new one is filled with zeros. That doubles the bytes written, so at high write
-/// rates the log extends its files instead.
+/// If there is no file to recycle, a new one is filled with zeros. Filling doubles the bytes written. So at high write
+/// rates the log skips the filling, and lets each new file grow as records are appended.
 /// </para>
 /// </remarks>
 internal sealed class SegmentFile : IDisposable

@@ -87,8 +87,9 @@ internal sealed class DigestCoordinator(
     }
 
     /// <summary>
-    /// Handles a diverged member's request for a snapshot. The member repeats the request until it has one, and each
-    /// call does the next step: verify the leader's own state, take a recent enough snapshot, send it.
+    /// Handles a diverged member's request for a snapshot. The member repeats the request until it has received a
+    /// snapshot. Each call of this method does the next of three steps: verify the leader's own state, take a recent
+    /// enough snapshot, send it.
     /// </summary>
     public void OnSnapshotRequested(RaftServer server, int member)
     {

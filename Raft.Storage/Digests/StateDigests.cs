@@ -17,9 +17,9 @@ namespace Raft.Storage.LowLevel;
 /// </para>
 /// <para>
 /// A member that differs stops serving, applying and leading (<see cref="RaftServer.RequireSnapshot"/>), copies its
-/// data files for later diagnosis, and asks the leader for a snapshot. The leader sends the snapshot only if its own
-/// digest was the majority's. The member keeps its vote and its log throughout, so it still counts towards the quorum
-/// and nothing that it has acknowledged is lost.
+/// data files for later diagnosis, and asks the leader for a snapshot. The leader sends the snapshot only if the
+/// leader's own digest matched the majority's. The diverged member keeps its vote and its log throughout, so it still
+/// counts towards the quorum and nothing that it has acknowledged is lost.
 /// </para>
 /// </remarks>
 [Experimental(LowLevelApi.Id)]
@@ -123,8 +123,8 @@ public sealed class StateDigests
     internal void Stop() => CompleteCalls(static _ => true, StateComparison.None);
 
     /// <summary>
-    /// Logs an error if this member's state differs from the majority's. Called before an operator forces this node to
-    /// recover from a lost majority. Such a recovery ends the repair but keeps the wrong state.
+    /// Logs an error if this member is diverged. Called before an operator forces this node to recover from the loss of
+    /// a quorum. Such a recovery cancels the repair, so the node keeps its wrong state.
     /// </summary>
     internal void WarnIfDiverged()
     {

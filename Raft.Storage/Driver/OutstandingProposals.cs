@@ -23,8 +23,8 @@ internal readonly record struct OutstandingProposal<T>(
 /// </remarks>
 internal sealed class OutstandingProposals<T>
 {
-    // The leader's reasons for refusals, ordered by sequence number. They can arrive out of order, because the leader
-    // repeats a lost refusal after it has sent later ones.
+    // The leader's reasons for refusals, ordered by sequence number. Refusals can arrive out of order: if one is lost,
+    // the leader may send later refusals before it repeats the lost one.
     private readonly PriorityQueue<byte, long> _refusals = new();
     private Queue<OutstandingProposal<T>> _sent = new();
     private Queue<OutstandingProposal<T>> _waiting = new();
@@ -93,7 +93,7 @@ internal sealed class OutstandingProposals<T>
     /// </summary>
     public bool TryPeek(long term, out OutstandingProposal<T> next)
     {
-        // The leader has changed and an entry of a later term is applied, so it is now safe to resend.
+        // Once the leader has changed and an entry of a later term has been applied, it is safe to resend.
         if (_sentInTerm != 0 && _sentInTerm != term && _appliedTerm > _sentInTerm)
         {
             Rewind();

@@ -23,8 +23,9 @@ internal sealed partial class EpollTransport : Transport
     private readonly Socket _socket;
     private readonly SafeSocketHandle _handle;
 
-    // The first read waits for epoll, which also reports data that is already there. So connections are served in the
-    // order in which their data arrived.
+    // The first read waits for an epoll event instead of trying the socket at once, so that connections are served in
+    // the order in which their data arrived. No data is missed, because epoll also reports data that arrived before the
+    // socket was registered.
     private readonly Readiness _readable = new(isReady: false);
     private readonly Readiness _writable = new(isReady: true);
     private Action<Transport>? _onAccepted;

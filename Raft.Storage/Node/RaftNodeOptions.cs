@@ -42,7 +42,7 @@ public sealed record RaftNodeOptions
     /// The name of the cluster, the same on all its nodes. A node joins only nodes with the same name, so that a wrong
     /// address in <see cref="Members"/> cannot merge two clusters. The name is compared only when a node joins. A
     /// cluster that runs release 0.2.0 rejects any node that has a name. At most 255 characters. Default: empty, which
-    /// is not a wildcard.
+    /// matches only nodes whose name is empty too.
     /// </summary>
     public string ClusterName { get; init; } = "";
 
@@ -81,8 +81,8 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The endpoint to listen on. Default: the port of <see cref="Address"/>, on the IP address that its host resolves
-    /// to. On Debian, the machine's own name resolves to a loopback address. If such a name is the host, the node
-    /// listens on all addresses.
+    /// to. The exception is a host that is the machine's own name and resolves to a loopback address, as it does on
+    /// Debian. The node then listens on all addresses.
     /// </summary>
     public IPEndPoint? Listen { get; init; }
 

@@ -52,8 +52,9 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         if (snapshot is not null || (neededIndex > 0 && replica.Loop.AppliedIndex >= neededIndex))
             replica.Snapshots.TakeUnlessPaused();
 
-        // Followers that need the damaged data can get it from another leader. Transfer only once, or leadership would
-        // circulate forever if all members had damage. Target 0 lets Raft choose the successor.
+        // If the repair takes too long, transfer leadership, so that followers can get an intact copy of the damaged
+        // data from the new leader. Transfer only once, or leadership would circulate forever if all members had
+        // damage. Target 0 lets Raft choose the successor.
         if ((snapshot is not null || neededIndex > 0) && !_hasTransferred && now - _foundAt > TransferDelay
             && !replica.Snapshots.IsInProgress && replica.State.Role == RaftRole.Leader)
         {

@@ -10,8 +10,8 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// The leader verifies the addresses of its followers. The leader's own address is verified by a follower, which then
-/// requests the change. Some wire protocols have no such request (<c>CanRequestMove</c> is false). With such a
-/// protocol, the leader accepts its own new address once all other members have connected to it.
+/// requests the change. In some wire protocols, a follower cannot request an address change (<c>CanRequestMove</c> is
+/// false). With such a protocol, the leader accepts its own new address once all other members have connected to it.
 /// </remarks>
 internal sealed class AddressMonitor(MembershipContext context, AddressVerifier verifier)
 {

@@ -47,8 +47,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <summary>
     /// Whether to reject a connection that was admitted without a password at <paramref name="admittedAt"/> (leader's
     /// clock). The connection is rejected if the default user already required a password at that time. Such a
-    /// connection got in only because its node had not applied that change yet. Earlier connections stay authenticated,
-    /// as in Redis. Thread-safe.
+    /// connection got in only because its node had not applied that change yet. Connections that were admitted before
+    /// the change stay authenticated, as in Redis. Thread-safe.
     /// </summary>
     public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
 
@@ -83,7 +83,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <summary>Applies a user received from another shard group. Null rules mean that the user was deleted.</summary>
     public void Adopt(string name, string? rules)
     {
-        // Nodes of either group may configure a local user of this name, so assume that there is a local user to hide.
+        // Nodes of either group may have a local user of this name in their configuration, so assume that there is a
+        // local user to hide.
         if (rules is null)
             Delete(name, isLocal: true);
         else
@@ -207,6 +208,6 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     }
 
     /// <param name="Rights">Null for a tombstone.</param>
-    /// <param name="HidesLocal">Whether nodes may configure a local user of the same name.</param>
+    /// <param name="HidesLocal">Whether some node's configuration might have a local user of the same name.</param>
     private sealed record ReplicatedUser(AclRights? Rights, bool HidesLocal);
 }

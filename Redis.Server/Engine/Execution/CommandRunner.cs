@@ -16,7 +16,8 @@ internal sealed class CommandRunner(
     // Keys that expire together are removed over several entries, so that no entry takes long.
     private const int MaxExpiriesPerEntry = 64;
 
-    // A payload of this size never counts as quick, whatever its command, because just copying it is slow.
+    // A payload of this size or more is never quick enough to run on a network thread, whatever its command, because
+    // just copying it is slow.
     private const int LongPayload = 1024 * 1024;
 
     private readonly Channels _channels = context.Channels;
@@ -29,8 +30,8 @@ internal sealed class CommandRunner(
     private ReadOnlyMemory<byte> _payload;
     private readonly Command? _exec = context.Table.Find("exec"u8);
     private readonly PayloadCommands _commands = new(context.Table);
-    // The fields from here on describe the prepared payload. The command is null for a transaction, for a payload that
-    // is not a request, and for a command that was rejected.
+    // The fields from here on describe the prepared payload. _command is null for a transaction, for a payload that is
+    // not a request, and for a command that was rejected.
     private Command? _command;
     private bool _hasIdempotencyToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
     private int _storedReplyVersion; // the RESP version of the stored reply; 0 if unspecified
@@ -154,8 +155,9 @@ internal sealed class CommandRunner(
 
         if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
         {
-            // Only database 0 exists in a sharded cluster, or while the group version (the feature level that all
-            // members support) is too low. Older members change nothing for this entry, so this member must not either.
+            // A sharded cluster has only database 0. So does a cluster whose group version (the feature level that all
+            // members support) is too low. In that case, older members change nothing for this entry, so this member
+            // must change nothing either.
             context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
             database = 0;
             return EntryPayload.TickBytes;
@@ -194,9 +196,9 @@ internal sealed class CommandRunner(
     }
 
     /// <summary>
-    /// Applies an entry without a request, such as a leader's no-op or a membership change, which only advances cluster
-    /// time (the leader's timestamp in the last applied entry). A leader's first entry also suspends the blocked
-    /// commands until their nodes confirm that the clients are still waiting.
+    /// Applies an entry without a request, such as a leader's no-op or a membership change. Such an entry advances
+    /// cluster time (the leader's timestamp in the last applied entry). A leader's first entry also suspends the
+    /// blocked commands until their nodes confirm that the clients are still waiting.
     /// </summary>
     public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
@@ -320,7 +322,8 @@ internal sealed class CommandRunner(
                         context.Waiting.Unblock(waiter, reason);
 
                     break;
-                // A node has left or restarted. Drop the blocked commands of its processes that have ended.
+                // A node has left or restarted. Drop the blocked commands that came from its ended sessions. A session
+                // is one run of the node's process.
                 case EntryPayload.SessionEnded:
                     (int node, long currentSession) = SessionEndedPayload.Read(payload);
                     context.Waiting.EndSessions(
@@ -512,7 +515,8 @@ internal sealed class CommandRunner(
         {
             int length = Parse(frames);
             ReadOnlySpan<byte> frame = frames[..length];
-            // A request that may contain a password is logged as a placeholder. The client's node has the original.
+            // If a request may contain a password, the Raft log holds only a placeholder for it. The client's node has
+            // the original request, and runs that instead.
             if (client?.UnloggedRequestAt(position) is { } unlogged)
             {
                 Parse(unlogged);

@@ -30,8 +30,8 @@ internal readonly ref struct ScanOptions
 
     /// <summary>
     /// Parses the cursor at <paramref name="position"/> and the options after it. Returns false after replying with an
-    /// error. A command that must reply for an absent key between the two steps calls <see cref="TryParseCursor"/> and
-    /// <see cref="TryParseOptions"/> instead.
+    /// error. Some commands must check whether their key exists after parsing the cursor, but before parsing the
+    /// options. Such a command calls <see cref="TryParseCursor"/> and <see cref="TryParseOptions"/> instead.
     /// </summary>
     public static bool TryParse(CommandContext context, CommandArgs args, int position, RedisType scannedType,
         out ScanOptions options)

@@ -261,8 +261,8 @@ internal sealed class RdbReader
 
         if (name.AsSpan().SequenceEqual(RdbFile.FormatField))
         {
-            // Some release of this server wrote the file. Reject a file from a later release, because it may hold state
-            // that this release would ignore.
+            // This field shows that the file is a snapshot from some release of this server. Reject a file from a later
+            // release, because it may hold state that this release would ignore.
             if (!RdbFormat.IsKnown(_version, GroupVersion))
                 throw new RdbUnsupportedException($"RDB version {_version} is not one of 1 to {RdbFormat.NewestOf(GroupVersion)}");
 

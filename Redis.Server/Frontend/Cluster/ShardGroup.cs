@@ -75,9 +75,9 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
     public const int NodeIdLength = 40;
 
     /// <summary>
-    /// The version of the node list. Its Term field holds a counter, or a timestamp if release 0.2.0 wrote it. Its
-    /// Index field holds the index of the log entry that recorded the list. Both are 0 if an operator supplied the
-    /// list.
+    /// The version of the node list. The version's Term field holds a counter, or a timestamp if release 0.2.0 wrote
+    /// the list. The Index field holds the index of the log entry that recorded the list. Both are 0 if an operator
+    /// supplied the list.
     /// </summary>
     public EntryId Version { get; init; }
 

@@ -156,8 +156,8 @@ internal sealed class OptionTable
             Option? option = Find(name);
             if (option is null)
                 return $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'";
-            // Tools write back the values that they have read. So an option with either of these flags may be set to
-            // its current value, even if the option is otherwise read-only.
+            // Tools write back the values that they have read. So an option that is flagged NotInRedis or
+            // FixedAfterInit may be set to its current value, even if the option is otherwise read-only.
             bool isSameValue = option.Has(OptionFlags.NotInRedis | OptionFlags.FixedAfterInit) && option.Text == value;
             if (option.Has(OptionFlags.Immutable) && !isSameValue)
                 return Failed(name, "can't set immutable config");

@@ -106,8 +106,8 @@ internal sealed class ClientAcceptor(ClientServices services)
     }
 
     /// <summary>
-    /// Handles a connection beyond maxclients. Its first bytes show whether it is another node, which is admitted so
-    /// that clients cannot lock out the quorum, or a health probe, which is answered. Any other client is rejected.
+    /// Handles a connection beyond maxclients. The connection's first bytes show who has connected. Another node is
+    /// admitted, so that clients cannot lock out the quorum. A health probe is answered. Any other client is rejected.
     /// </summary>
     private async Task AcceptOverLimitAsync(Transport transport, bool isTcp)
     {

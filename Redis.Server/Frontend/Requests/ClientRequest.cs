@@ -75,7 +75,7 @@ internal enum RequestState : byte
 /// </remarks>
 internal sealed class ClientRequest
 {
-    // A slot keeps its buffer for the next request up to this size. Larger buffers come from the pool.
+    // A buffer of up to this size stays with the slot, for the next request. Larger buffers come from the pool.
     private const int MaxKeptBuffer = 256;
     private const int MinBuffer = 64;
 
@@ -188,8 +188,8 @@ internal sealed class ClientRequest
     public void MarkDeferred() => Become(RequestState.Deferred);
 
     /// <param name="payload">
-    /// With sharding, the request's bytes, in case its key moves to another shard group while it is blocked. Empty
-    /// without sharding.
+    /// The request's bytes, or empty without sharding. They are kept so that the request can be redirected if its key
+    /// moves to another shard group while the request is blocked.
     /// </param>
     public void MarkBlocked(ReadOnlyMemory<byte> payload)
     {
@@ -257,8 +257,8 @@ internal sealed class ClientRequest
     public static bool MayBecome(RequestState from, RequestState to) => to switch
     {
         RequestState.Staged => from is RequestState.Free,
-        // From Ready: a function call that turns out to write. From Blocked: the leader wrongly presumed this node dead
-        // and cancelled its blocked commands, so the command is proposed again.
+        // A Ready request is proposed if it is a function call that turns out to write. A Blocked request is proposed
+        // again if the leader wrongly presumed this node dead and cancelled the node's blocked commands.
         RequestState.Proposed => from is RequestState.Staged or RequestState.Ready or RequestState.Blocked,
         RequestState.Confirming => from is RequestState.Staged,
         RequestState.Ready => from is RequestState.Staged or RequestState.Confirming or RequestState.Repeating,

@@ -8,8 +8,8 @@ namespace Redis.Server.Frontend;
 /// </summary>
 /// <param name="Stream">The queue of the client's unanswered requests; null for a callback.</param>
 /// <param name="Number">
-/// The request's sequence number within its connection. Pipelined reads share one read index; for them it is the number
-/// of the last request in the batch.
+/// The request's sequence number within its connection. For a batch of pipelined reads, which share one read index,
+/// this is the number of the batch's last request.
 /// </param>
 /// <param name="Done">Receives the outcome on the apply thread.</param>
 /// <param name="SurvivesLeaderChange">Whether the callback goes on waiting when the leader changes.</param>

@@ -5,8 +5,9 @@ namespace Redis.Server.Frontend;
 
 /// <summary>
 /// Detects nodes whose configured users and passwords differ. A password on one node alone protects nothing, because
-/// the others have the same data. Each node polls the others, and reports differences in the log and in INFO. A
-/// follower that has no password configured requires the leader's password from its clients (<see cref="RefusalOf"/>).
+/// the others have the same data. Each node polls the others, and reports differences in the log and in INFO. If the
+/// leader has a password and a follower has none, the follower requires the leader's password from its own clients
+/// (<see cref="RefusalOf"/>).
 /// </summary>
 internal sealed class AccessComparison(
     IConsensus consensus, Admission admission, NodeIdentity self, NodeClient client, UserDirectory users,
@@ -44,9 +45,9 @@ internal sealed class AccessComparison(
     /// </remarks>
     public byte[]? RefusalOf(ClientLogin login)
     {
-        // Nothing is refused in three cases: (1) the leader is no stricter than this node; (2) this node requires a
-        // password itself, by default or for this user; (3) the user is replicated through the log, and so is the same
-        // on all nodes.
+        // Nothing is refused in three cases: (1) the leader is no stricter than this node; (2) this node itself
+        // requires a password, either for the default user or for the client's user; (3) the client's user is
+        // replicated through the log, and is therefore the same on all nodes.
         if (_stricterPeers is not { } peers || !peers.TryGetValue(consensus.State.Leader, out AuthConfigSummary? leader)
             || !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword
             || (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _)))

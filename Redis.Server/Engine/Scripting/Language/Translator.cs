@@ -321,9 +321,9 @@ internal sealed class Translator
         }
         else if (first.Kind == OperandKind.Call && !first.IsSourceFunction)
         {
-            // The callee is not defined by the script, so it may be a library function, and this server implements
-            // those in Lua. A tail call would drop the script's stack frame, so an error could not report the script's
-            // line. Wrap the call to prevent a tail call.
+            // The script does not define the callee, so it may be a library function. This server implements library
+            // functions in Lua, and a tail call to a Lua function drops the caller's stack frame. An error could then
+            // not report the script's line. Wrap the call to prevent a tail call.
             Output.InsertAt(start, ReturnFunction + "(");
             Output.Append(")");
         }

@@ -24,8 +24,8 @@ internal sealed class GroupReplay(
     History history, string group, RecoveryTarget target, ToolContext context, CancellationToken stop)
 {
     /// <summary>
-    /// <see cref="AppendScriptAnswers"/> searches the log for entries that a replayed script needs. It stops after
-    /// finding none for this long, as measured by the entries' timestamps.
+    /// <see cref="AppendScriptAnswers"/> searches the log for entries that a replayed script needs. The search stops
+    /// once it has found no such entry for this long, as measured by the entries' timestamps.
     /// </summary>
     private const long AnswerWindowMilliseconds = 10_000;
 
@@ -125,8 +125,8 @@ internal sealed class GroupReplay(
     /// <summary>
     /// Whether a log that ends with this entry has everything up to the target. An archived log must reach the target,
     /// because later entries may exist that have not been uploaded yet. A log from a node's data directory may end
-    /// before a target time, because an idle group appends nothing. Such a log counts as complete only if no other file
-    /// has later entries.
+    /// before a target time, because an idle group appends nothing. A log that ends early in this way counts as
+    /// complete only if no other file has later entries.
     /// </summary>
     private bool IsComplete(long index, long time, LogRange? end) =>
         target.IsReachedBy(index, time) || (!target.IsIndex && end is { IsNodeLog: true } && end.Last == index

@@ -44,8 +44,9 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
     }
 
     /// <summary>
-    /// Adds the group of the node at <paramref name="address"/> to the slot table. A group that was restored from a
-    /// listed group's data replaces that group. Returns null on success, or the reason for the failure.
+    /// Adds the group of the node at <paramref name="address"/> to the slot table. If the new group was restored from
+    /// the data of a group that is already in the table, the new group replaces the old one. Returns null on success,
+    /// or the reason for the failure.
     /// </summary>
     public async Task<string?> LinkAsync(string ownId, string address)
     {
@@ -95,7 +96,10 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
             .ConfigureAwait(false);
     }
 
-    /// <summary>The state versions of a node's group; null if it does not answer or was never linked.</summary>
+    /// <summary>
+    /// Asks a node for the versions of its group's sharding state. Returns null if the node does not answer, or if its
+    /// group was never linked to another group.
+    /// </summary>
     public async Task<GroupDigest?> TryFetchDigestAsync(string address) =>
         await TryAskAsync(address, "KNOWN").ConfigureAwait(false) is ({ } reply, _)
             ? GroupDigest.Read(reply.Text) : null;

@@ -65,8 +65,10 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Delivers the new messages in another group's batch. A group sends itself an empty batch if its disks were rolled
-    /// back: that raises <see cref="Latest"/> above the numbers that other groups have already seen.
+    /// Delivers the new messages in another group's batch. A batch from this group itself is a special case. If this
+    /// group's disks were rolled back, it would reuse message numbers, and other groups would drop those messages as
+    /// duplicates. So it proposes an empty batch, which raises <see cref="Latest"/> to the last number that another
+    /// group has seen.
     /// </summary>
     public string Apply(ref ShardReader reader)
     {

@@ -130,7 +130,7 @@ internal sealed class LiveCopy : IDisposable
         if (!isNamed)
             return false;
 
-        // _value is null if the key holds a string. A command that replaces the string breaks the copy, because the
+        // If the key holds a string (_value is null), a command that replaces the string breaks the copy, because the
         // command may also set an expiry time. The target's copy could then expire early, and the next replayed command
         // would recreate it with the wrong content. Commands that only set the expiry time are not queued, because the
         // method Last sends the final expiry time.
