@@ -100,7 +100,7 @@ internal sealed class Election
             PreVote(reason);
     }
 
-    /// <summary>Starts a pre-vote, which tests whether an election could be won without changing any term.</summary>
+    /// <summary>Starts a pre-vote, which changes no term and only tests whether an election could be won.</summary>
     public void PreVote(string reason)
     {
         // The suspicion must survive the change of role, so that a lost pre-vote is retried early.
@@ -211,8 +211,8 @@ internal sealed class Election
 
         if (!reply.Granted && reply.Term > _state.Term)
         {
-            // The reply may belong to a campaign that has ended. A follower that is in contact with a leader again
-            // ignores it, because that leader may hold a lease.
+            // The reply may belong to a campaign that has ended. If this server is by now a follower in contact with a
+            // leader, it does not adopt the later term, because that leader may hold a lease.
             if (_state.Role != RaftRole.Follower || !_state.HasLeaderContact)
                 _state.BecomeFollower(reply.Term, 0, "a voter is in a later term");
 
@@ -271,8 +271,8 @@ internal sealed class Election
                 break;
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isContested
                 && _votes.ContainsValue(false):
-                // Probably a split vote in which the deciding vote is that of the failed leader. Retry early instead of
-                // waiting for that vote.
+                // A voter has refused, and the outcome is still open. The vote is probably split, and only the failed
+                // leader could break the tie. Retry early instead of waiting for its reply.
                 _isContested = true;
                 RetryWithin(_retryFraction);
                 _retryFraction = Math.Min(1, 2 * _retryFraction);

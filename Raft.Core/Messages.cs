@@ -109,7 +109,8 @@ public readonly record struct ReadIndexRequest(long Term, long ReadId);
 /// <param name="Term">The leader's term.</param>
 /// <param name="ReadId">The request's number.</param>
 /// <param name="Index">
-/// The read index. If there is none: -1 to make the follower retry, or -2 to make it fail its reads.
+/// The read index. If the leader cannot give one, the value is -1 to make the follower retry, or -2 to make the
+/// follower fail its reads.
 /// </param>
 public readonly record struct ReadIndexReply(long Term, long ReadId, long Index)
 {

@@ -281,8 +281,8 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>
-    /// Closes the files and removes unfinished snapshots. A snapshot that another thread is still writing will fail to
-    /// commit, because another process may own the directory by then.
+    /// Closes the files and removes unfinished snapshots. After this call, another process may own the directory. The
+    /// store therefore refuses to commit a snapshot that another thread is still writing.
     /// </summary>
     public void Dispose()
     {
@@ -393,8 +393,8 @@ public sealed class SnapshotStore : IDisposable
 
         try
         {
-            // A deleted file may keep its name until its last reader closes it, so give it a unique name first, which
-            // cannot block the next replacement.
+            // A deleted file may keep its name until its last reader closes it. The next replacement needs this name
+            // again, so rename the file to a unique name before deleting it.
             string obsolete = $"{Path}.{++_displacementCount}{FormerSuffix}";
             disk.Rename(displaced, obsolete);
             disk.Delete(obsolete);

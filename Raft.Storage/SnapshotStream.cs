@@ -10,8 +10,8 @@ public sealed class SnapshotStream : Stream
 {
     private const int BufferSize = 256 * 1024;
 
-    // Bounds the unsynced bytes. A sync of the log waits for all writes queued before it, and a snapshot is produced
-    // faster than many disks can write.
+    // A snapshot is produced faster than many disks can write, so its unsynced bytes would pile up. That would delay
+    // the log's syncs, because each sync waits for all writes queued before it. This limit bounds the delay.
     private const int MaxUnsyncedBytes = 2 * 1024 * 1024;
 
     private readonly SnapshotStore _store;

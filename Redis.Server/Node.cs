@@ -135,9 +135,9 @@ internal sealed class Node : INode
 
     /// <summary>
     /// Called when an ACL user has changed. Disconnects the user's clients that are subscribed to a channel that is no
-    /// longer permitted, because the ACL is not checked for each message. This method also covers a race. After a
-    /// password is set, this node may admit a subscriber or monitor without a password, because the node has not
-    /// applied that change yet. Such a client is disconnected too.
+    /// longer permitted, because the ACL is not checked for each message. This method also disconnects a subscriber or
+    /// monitor that was admitted without a password after a password had been set. That happens if this node had not
+    /// yet applied the change when the client connected.
     /// </summary>
     private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {
@@ -153,8 +153,8 @@ internal sealed class Node : INode
     }
 
     /// <summary>
-    /// Disconnects the clients of a deleted user. Each client first gets its pending reply, because it may have sent
-    /// the ACL DELUSER itself.
+    /// Disconnects the clients of a deleted user. Each client first gets its pending reply, because one of them may be
+    /// waiting for the reply to its own ACL DELUSER.
     /// </summary>
     private static void DisconnectClientsOf(AclUser user, ClientServices services)
     {
@@ -197,7 +197,7 @@ internal sealed class Node : INode
     {
         _host.Open();
         _host.Membership.Prepare();
-        // The constructor caps maxclients by the limit of open files.
+        // Creating this object caps maxclients by the limit of open files.
         _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
         _listener.Start();
         _host.Membership.Start();

@@ -451,7 +451,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             _isNewLeader = false;
             _host.OnBecameLeader(server);
 
-            // Followers learn the outcome of what they sent to the old leader when they apply an entry of this term.
+            // A follower may have forwarded proposals to the old leader. It learns their outcome when it applies an
+            // entry of the new term, so send every member the commit index as soon as such an entry commits.
             foreach (Member member in server.Configuration.Members)
                 _forwardedProposalHandler.AwaitCommit(member.Id, new EntryId(server.Term, server.Cursors.Last));
         }
@@ -491,9 +492,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     /// <summary>
-    /// Fails requests that make no progress although a leader is known. The leader may not receive this node's
-    /// messages, may defer its proposals, or may be unable to commit. Time spent waiting for this node's own state
-    /// machine does not count.
+    /// Fails requests that make no progress although a leader is known. This happens if the leader does not receive
+    /// this node's messages, defers this node's proposals, or cannot commit. Time spent waiting for this node's own
+    /// state machine does not count.
     /// </summary>
     private void EnforceDeadlines(RaftServer server)
     {

@@ -3,8 +3,9 @@ using System.Diagnostics.CodeAnalysis;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Detects timeouts in a FIFO queue. An item expires when it has waited for the timeout and no item has completed in
-/// that time. The owner samples the queue at every tick, so that enqueuing an item need not read the clock.
+/// Detects timeouts in a FIFO queue. An item expires once it has waited as long as the timeout, and no item has
+/// completed in that time. The owner samples the queue at every tick, so that enqueuing an item need not read the
+/// clock.
 /// </summary>
 [Experimental(LowLevelApi.Id)]
 public sealed class StallTimer(TimeProvider time)

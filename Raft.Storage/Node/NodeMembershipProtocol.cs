@@ -73,8 +73,9 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         }
         catch (Exception exception) when (LinkFailures.IsExpected(exception))
         {
-            // A node refuses a connection from a peer that has the same node id. The error names the id of the refusing
-            // node, so it still proves that the expected node is at the address.
+            // A node refuses a connection from a peer that has the same node id as the node itself. The error names the
+            // id of the refusing node. If that is the expected id, the refusal still proves that the expected node is
+            // at the address.
             return exception.Message == NodeGate.WrongNodeError(nodeId)
                 ? true : throw new IOException(LinkFailures.ReasonOf(exception), exception);
         }

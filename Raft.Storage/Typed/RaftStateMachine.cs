@@ -22,7 +22,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private const byte SnapshotFormat = 1;
 
     // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for a
-    // digest blocks all requests, so the size is limited. Serializing this many bytes takes a few milliseconds.
+    // digest blocks all requests, so a mutable state that exceeds this size gets no digest. Serializing this many bytes
+    // takes a few milliseconds.
     private const int MaxMutableDigestBytes = 1024 * 1024;
 
     private readonly IRaftSerializer _serializer;
@@ -286,8 +287,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     }
 
     /// <summary>
-    /// Starts the timer loop once the first timer is set. The loop must not start earlier: it calls the node at once,
-    /// and a node in a .NET host opens on its first call, even if the host is not ready yet.
+    /// Starts the timer loop once the first timer is set. The loop calls the node at once, and a node that runs in the
+    /// .NET generic host opens on its first call. Starting the loop earlier could therefore open the node before the
+    /// generic host is ready.
     /// </summary>
     private void RunTimers()
     {

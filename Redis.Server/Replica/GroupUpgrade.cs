@@ -37,8 +37,8 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)
             return;
 
-        // Find the highest version that all members support. A member that was never reached has version 0 here. It is
-        // assumed to support the oldest version that a peer may have.
+        // Find the highest version that all members support. A member that was never reached has version 0 here. Such a
+        // member is assumed to support the oldest version that a peer may have.
         int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
         common = Math.Max(common, GroupVersion.OldestPeer);
         int before = Volatile.Read(ref _proposed);

@@ -27,7 +27,7 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     // 1 while an entry proposed by TickIfDue is in flight.
     private int _ticking;
 
-    // Whether the catch-up at startup failed, so that it must be repeated once a leader is known.
+    // Whether the catch-up at startup failed. If so, it is repeated once a leader is known.
     private volatile bool _hasNeverCaughtUp;
 
     // Whether this node has caught up, but still holds requests back (see EndStartPauseIfDue).

@@ -220,7 +220,8 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
                 return;
             }
 
-            // A leader that transfers leadership or is overloaded queues the write for later, as a follower does.
+            // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
+            // leadership or is overloaded.
             replica.Forward(Pack(write, hasProposalId: true), new Proposer(stream, write.Number));
         }
 
@@ -238,7 +239,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
             backpressure.OnProposed(payload.Length);
 
             // Remember the entry, so that the command can be unblocked. A request that another node relayed has no
-            // parsed Command, so it may block too.
+            // parsed Command. Whether it blocks is therefore unknown, so its entry is remembered too.
             if (write.MayBlock || (write.Command is null && stream.Client.IsProxied))
                 stream.SetEntry(write.Number, entry.Position);
         }

@@ -219,8 +219,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
     /// <summary>
     /// Sends this node's address to the seeds until this node receives a configuration. Suppose a node joins, stops
-    /// before it hears from the leader, and restarts at another address. It knows no member, and no member knows its
-    /// new address, so only the seeds can reconnect them.
+    /// before it hears from the leader, and restarts at another address. That node knows no member, and no member knows
+    /// its new address. It can therefore reach the cluster only through the seeds.
     /// </summary>
     private async Task AnnounceAddressAsync(IBootstrapPolicy policy, CancellationToken stopping)
     {
@@ -247,9 +247,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>
-    /// Removes the ids that this node had before it lost its disk: members with a lower id at this node's address. They
-    /// would count as voters that are down. The removal waits until this node is a voter. By then the leader has
-    /// reached this node at that address, which proves that the older member is not there.
+    /// Removes the ids that this node had before it lost its disk: members with a lower id at this node's address. If
+    /// those members stayed, they would count as voters that are down. The removal waits until this node is a voter. By
+    /// then the leader has reached this node at that address, which proves that the older member is not there.
     /// </summary>
     private async Task RemoveFormerIdsAsync(CancellationToken stopping)
     {

@@ -11,7 +11,8 @@ internal interface ISharedItemObserver
 
     /// <summary>
     /// A request has succeeded without changing an item: a deletion found no user, or a retried RAFT.ONCE request got
-    /// its stored reply. It acknowledges an earlier change, which may not have reached the other groups yet.
+    /// its stored reply. The reply still tells the client that an earlier change is in effect, and that change may not
+    /// have reached the other groups yet.
     /// </summary>
     void OnChangeRepeated();
 
@@ -24,8 +25,8 @@ internal interface ISharedItemObserver
     /// <summary>
     /// Whether the running command only repeats a change that another shard group has already propagated to this group.
     /// Cluster clients send the same FUNCTION command to every group, and such a repeat must succeed instead of failing
-    /// with "already exists" or "not found". A change allows a limited number of repeats, and a result of true uses one
-    /// up.
+    /// with "already exists" or "not found". Each change allows a limited number of repeats. Every call that returns
+    /// true uses up one of them.
     /// </summary>
     bool TryConsumeExpectedRepeat(SharedItemKind kind, string name);
 }

@@ -19,7 +19,8 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 
     /// <summary>
     /// The time, by the leader's clock, at which the connection was accepted without a password; 0 if not applicable.
-    /// The request is rejected if a password was already required then (<see cref="ReplicatedUsers.LocksOut"/>).
+    /// The request is rejected if a password was already required at that time
+    /// (<see cref="ReplicatedUsers.LocksOut"/>).
     /// </summary>
     public long AdmittedAt { get; init; }
 }

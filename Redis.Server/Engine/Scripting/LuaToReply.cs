@@ -109,8 +109,8 @@ internal sealed class LuaToReply(LuaThread lua, RespWriter reply, int version)
     }
 
     /// <summary>
-    /// Writes the string on top of the stack as an error. If the table has ignore_error_stats_update set, a command
-    /// raised the error and it is already in the error statistics, so it is not counted again.
+    /// Writes the string on top of the stack as an error. The table's field ignore_error_stats_update marks an error
+    /// that a command raised. Such an error is already in the error statistics, so it is not counted again.
     /// </summary>
     private void WriteError()
     {

@@ -3,10 +3,10 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// The keys and values of a database. A key's name and its value, if small, are packed together into a record, so they
-/// need no heap object. A record is a slice of a large block in a <see cref="RecordArena"/>. Any other value is stored
-/// out of line: in a slot of a separate array, as an <see cref="OutOfLineValue"/>. A small collection is also out of
-/// line while a log entry modifies it, and is packed again when that entry has been applied.
+/// The keys and values of a database. If a key's name and value are small, they are packed together into a record, so
+/// they need no heap object. A record is a slice of a large block in a <see cref="RecordArena"/>. Any other value is
+/// stored out of line: in a slot of a separate array, as an <see cref="OutOfLineValue"/>. A small collection is also
+/// out of line while a log entry modifies it, and is packed again when that entry has been applied.
 /// </summary>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {

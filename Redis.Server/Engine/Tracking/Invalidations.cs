@@ -106,8 +106,9 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>
-    /// Called when a client's command was forwarded to another shard group. This node never sees that group's keys
-    /// change, so the client must not cache them. They are therefore invalidated right after the reply.
+    /// Called when a client's command was forwarded to another shard group. This node is not told when keys change in
+    /// that group, so the client must not cache the command's keys. Those keys are therefore invalidated right after
+    /// the reply.
     /// </summary>
     public void OnRemoteCommand(TrackingSession session, Command command, CommandArgs args)
     {

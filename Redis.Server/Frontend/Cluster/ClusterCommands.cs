@@ -88,8 +88,8 @@ internal static class ClusterCommands
 
     /// <summary>
     /// Creates a subcommand without arguments that reports slot ownership. After a restart, the reply waits until the
-    /// node has replayed its log; otherwise the node could claim slots that have since moved away. Inside MULTI it
-    /// cannot wait.
+    /// node has replayed its log; otherwise the node could claim slots that have since moved away. Inside MULTI the
+    /// subcommand cannot wait, so it replies at once.
     /// </summary>
     private static LocalCommand SlotOwnershipCommand(string name, GroupHandler handler)
     {

@@ -110,7 +110,8 @@ internal sealed class SlotPlan
         double[] exact = [.. weights.Select(weight => KeySlot.Count * weight / weights.Sum())];
         int[] shares = [.. exact.Select(share => (int)share)];
 
-        // Slots left over by rounding go to the groups with the largest surplus, so that fewer move.
+        // Rounding down leaves some slots over. Add them to the shares of the groups that exceed their share the most,
+        // so that fewer slots have to move.
         foreach (int group in Enumerable.Range(0, _groups).Where(group => exact[group] > shares[group])
             .OrderByDescending(group => CountOf(group) - shares[group]).Take(KeySlot.Count - shares.Sum()).ToArray())
         {

@@ -216,9 +216,9 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// Proposes a blocking command again, after the leader presumed this node dead and removed its waiter.
     /// </summary>
     /// <remarks>
-    /// This process may have been suspended, and the client may have disconnected meanwhile. A read barrier comes
-    /// first, which gives the network thread time to notice the disconnect. Otherwise the command could pop an element
-    /// that no client receives.
+    /// This process may have been suspended, and the client may have disconnected meanwhile. This method therefore
+    /// waits for a read barrier before it proposes the command. The wait gives the network thread time to notice the
+    /// disconnect. Otherwise the command could pop an element that no client receives.
     /// </remarks>
     private void Resume(RequestStream stream, ClientRequest request, BlockedClient waiter)
     {

@@ -44,8 +44,8 @@ internal static class OnceRules
     }
 
     /// <summary>
-    /// Whether a command changes data or membership but is run by the node that receives it, without a log entry of its
-    /// own. Such a command cannot have a token, because no log entry would record the token.
+    /// Whether a command changes data or membership but has no log entry of its own, because the receiving node runs
+    /// it. Such a command cannot have a token, because no log entry would record the token.
     /// </summary>
     private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
         && (command.IsWrite || command == ClientCommands.Unblock || local.MayChangeCluster

@@ -4,9 +4,9 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Keeps the node responsive during a long script. The script occupies the apply thread, so it periodically calls this
-/// class to answer other clients' requests. Most get BUSY, and a few, such as SCRIPT KILL, are run. Writes that are
-/// already proposed wait for the script to end. Apply thread only.
+/// Keeps the node responsive during a long script. The script occupies the apply thread, so the script itself
+/// periodically calls this class to answer other clients' requests. Most requests get BUSY, and a few, such as SCRIPT
+/// KILL, are run. Writes that are already proposed wait for the script to end. Apply thread only.
 /// </summary>
 internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Responder responder, ScriptAnswers answers,
     CommandMeter meter, IRequestHost host) : IScriptHost

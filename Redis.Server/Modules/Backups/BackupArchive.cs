@@ -165,8 +165,8 @@ internal static class BackupArchive
 
     /// <summary>
     /// Verifies the archive's SHA-256. A missing hash is an error only if the manifest says that there is one
-    /// (<paramref name="isAnnounced"/>). A hash that is present is always verified, because the manifest may be
-    /// corrupt.
+    /// (<paramref name="isAnnounced"/>). A hash that is present is verified even if the manifest does not mention it,
+    /// because the manifest itself may be corrupt.
     /// </summary>
     private static void CheckHash(TarReader archive, HashingStream hashed, Stream input, bool isAnnounced)
     {

@@ -99,8 +99,8 @@ internal static class HashIteration
             return;
         }
         // A hash table (unlike a listpack) can be sampled by index. Older releases sample by index only if no field has
-        // an expiry. Otherwise they use another method, which picks different fields. Replicas must agree, so the old
-        // rule applies until all members of the Raft group are upgraded.
+        // an expiry. If any field has an expiry, those releases use another method, which picks different fields.
+        // Replicas must agree, so the old rule applies until all members of the Raft group are upgraded.
         bool drawsByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
         // If some fields have expired, draw at random and retry after each miss. Do this only if at least an eighth of

@@ -19,8 +19,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     // The auxiliary RDB field in which snapshots store the feed's state, as "id offset leaseEnd".
     private const string Field = "raft-replica-feed";
 
-    // A full sync may send extra commands after the RDB file (FullSyncSupplement). They use the offsets just below the
-    // snapshot's offset, so offsets cannot start at 0.
+    // A full sync may send extra commands after the RDB file (FullSyncSupplement). Those commands use the offsets just
+    // below the snapshot's offset. To leave room for them, the feed starts far above 0.
     private const long FirstOffset = 1_000_000_000_000;
 
     private readonly OffsetIndex _offsets = new();
@@ -51,8 +51,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     /// <summary>
     /// Called when a rolling upgrade raises the cluster's feature level. Older releases did not replicate the expiries
-    /// of hash fields. A feed that such a release started has offsets below <see cref="FirstOffset"/>. Its replicas
-    /// need a full resync to get those expiries.
+    /// of hash fields. A feed that such a release started has offsets below <see cref="FirstOffset"/>. The replicas of
+    /// such a feed need a full resync to get the missing expiries.
     /// </summary>
     public void OnVersionRaised()
     {

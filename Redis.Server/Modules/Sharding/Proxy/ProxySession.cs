@@ -66,8 +66,8 @@ internal sealed class ProxySession(long id, RequestStream stream)
 
     /// <summary>
     /// Records a relayed WATCH, and returns <see cref="ProxyTraits.BeginsWatch"/> if it is the transaction's first.
-    /// Only the other group sees changes of the keys. The local set is therefore marked dirty, which aborts an EXEC
-    /// that runs outside this session.
+    /// Only the other group sees changes to the watched keys, so an EXEC that runs outside this session could not check
+    /// them. The local watch set is therefore marked dirty, which makes such an EXEC abort.
     /// </summary>
     public ProxyTraits Watch(WatchSet watches)
     {

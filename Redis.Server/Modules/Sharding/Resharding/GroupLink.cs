@@ -196,8 +196,8 @@ internal sealed class GroupLink : IDisposable
         .Select(group => group.With(SlotText.ParseRanges(group.Slots, SlotRole.Stable)));
 
     /// <summary>
-    /// Polls until the group's slots equal <paramref name="before"/> or <paramref name="wanted"/>. They may briefly
-    /// equal neither, if another group has just sent it an older table.
+    /// Polls until the group's slots equal <paramref name="before"/> or <paramref name="wanted"/>. The slots may
+    /// briefly equal neither, if another group has just sent this group an older table.
     /// </summary>
     private void WaitFor(IReadOnlyList<SlotRange> before, IReadOnlyList<SlotRange> wanted)
     {

@@ -63,8 +63,8 @@ internal sealed class ShardState : ISnapshotPart
     public bool HasOthers => _table is { Groups.Count: > 1 };
 
     /// <summary>
-    /// Increases with each change of the slots. REPLACEIF carries the revision that its sender has read, so a delayed
-    /// request changes nothing.
+    /// Increases with each change of the slots. REPLACEIF carries the revision that its sender has read, and is refused
+    /// if the revision has changed since. A delayed request therefore cannot overwrite a newer table.
     /// </summary>
     public long Revision { get; private set; }
 
@@ -268,13 +268,14 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         error = SetTable(next);
-        // An operator can force this group to serve slots even though the group might be missing acknowledged metadata
-        // changes.
+        // If an operator forces this group to serve slots before it has caught up, record that the group may lack
+        // metadata changes that other groups have acknowledged.
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
         if (SupportsFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
             Coordination.OnForcedToServe();
 
-        // If another group has a newer table, this group may have missed the end of its own last migration.
+        // This group may have no slots even if its table still lists some as migrating away. If another group has a
+        // newer table, that migration may have ended without this group's knowledge.
         bool mayBeEmpty = known.Own.Ranges.Count == 0 || (latest > known.HighestSlotVersion
             && known.Own.Ranges.All(range => range.Role == SlotRole.Migrating));
         bool importsFirstSlots = mayBeEmpty && next.Own is { Ranges.Count: > 0, ServesSlots: false };
@@ -425,7 +426,8 @@ internal sealed class ShardState : ISnapshotPart
             entries.AddRange(index.KeysOf(slot));
         }
 
-        // Removing a key moves the last one into its place, so all replicas remove in descending order.
+        // Removing a key moves the table's last key into its place. Removing in descending order keeps the remaining
+        // indexes valid, and gives the same key order on all replicas.
         foreach (int entry in entries.OrderDescending())
             RemoveKey(Keyspace.KeyAt(entry).ToArray());
     }
