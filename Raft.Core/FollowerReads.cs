@@ -2,8 +2,8 @@ namespace Raft.Core;
 
 /// <summary>
 /// Linearizable reads on a follower (thesis, section 6.4). The follower requests a read index from the leader and
-/// releases the reads once the state machine has been given that entry. One request is outstanding at a time, and reads
-/// that arrive meanwhile share the next one.
+/// releases the reads once the state machine has been given the entry at that index. One request is outstanding at a
+/// time, and reads that arrive meanwhile share the next one.
 /// </summary>
 internal sealed class FollowerReads(RaftState state)
 {
@@ -22,7 +22,7 @@ internal sealed class FollowerReads(RaftState state)
     private long _lastSent;
     private long _lastConfirmed;
     private TimeSpan _sentAt;
-    // Set when the leader replies that this server has lost its disk. The next tick then fails the reads.
+    // Set when the leader replies that this follower's disk was wiped. The next tick then fails the reads.
     private bool _mustFail;
 
     /// <summary>Whether a request is outstanding.</summary>
@@ -54,14 +54,15 @@ internal sealed class FollowerReads(RaftState state)
         if (_mustFail && Fail())
             state.Callbacks.ReadsFailed();
 
-        // Confirmed reads have waited an election timeout for their entries. If the leader has found that this server
-        // lost its disk, it sends no more entries. Ask for a read index again, because the leader's reply would report
-        // the lost disk.
+        // If confirmed reads still wait for their entries an election timeout after the last request, ask again. The
+        // leader may have stopped sending entries because it has found that this server lost its disk. In that case,
+        // the leader's reply reports the lost disk, and the reads fail.
         if (_confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout)
             Send();
 
-        // The request or its reply may have been lost. Also resend while this server suspects that an idle leader has
-        // failed, because the request makes a live leader contact the voters.
+        // Resend an unanswered request, because the request or its reply may have been lost. Also resend while this
+        // server suspects that an idle leader has failed. If the leader is alive, the request makes it send heartbeats
+        // to this server at the normal interval again, and the next heartbeat ends the suspicion.
         if ((IsRequestPending || state.IsProbingLeader) && state.Now - _sentAt >= state.Options.HeartbeatInterval)
             Send();
     }

@@ -128,8 +128,8 @@ public sealed class SocketLoop
 
     /// <summary>
     /// Defers work to the end of the current iteration. Returns false if this thread is not running an iteration, or if
-    /// the batch is already too old. The caller must then do the work immediately. That also completes the work for
-    /// earlier callers that deferred it, so their delay stays bounded.
+    /// the batch is already too old. The caller must then do the work immediately. That one run also serves the earlier
+    /// callers that deferred the same work, so their delay stays bounded.
     /// </summary>
     internal static bool TryDefer(IDeferredWork work)
     {

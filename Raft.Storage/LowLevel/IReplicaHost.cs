@@ -65,8 +65,8 @@ public interface IReplicaHost<TWaiter> : IReplicaHost
     bool SurvivesLeaderChange(in TWaiter waiter) => true;
 
     /// <summary>
-    /// Whether a proposal that could not be sent at once is no longer wanted. Called only while no leader can commit
-    /// the proposal, so dropping it is safe.
+    /// Whether the host no longer wants a proposal that had to be queued. The replica asks only while no leader can
+    /// commit the proposal, so the proposal can safely be dropped.
     /// </summary>
     bool IsWithdrawn(in TWaiter waiter) => false;
 

@@ -228,8 +228,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         // Do not run the apply loop inside this call, because reading from the connection pauses until the call
-        // returns. An epoll thread (SocketLoop) usually signals the apply loop later anyway, after reading all ready
-        // connections.
+        // returns. On an epoll thread (SocketLoop), this ban usually makes no difference: that thread signals the apply
+        // loop only after it has read all ready connections.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
     }
@@ -323,8 +323,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     internal abstract void OnApplied();
 
     /// <summary>
-    /// Reports as lost (outcome unknown) the pending proposals that an installed snapshot may contain. Called within a
-    /// step.
+    /// If an installed snapshot may contain a pending proposal, reports that proposal as lost (outcome unknown). Called
+    /// within a step.
     /// </summary>
     internal abstract void FailProposalsInSnapshot(EntryId last, AppliedProposals applied);
 

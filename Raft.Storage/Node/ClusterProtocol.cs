@@ -11,8 +11,9 @@ namespace Raft.Storage;
 /// <remarks>
 /// Once the leader is connected to all members and each speaks the current version, the leader makes that version the
 /// required one and notifies the members. Every node stores the required version in its metadata file, and from then on
-/// rejects connections of older peers. Older releases then refuse to open that file. New entry formats are proposed
-/// only after this upgrade. Methods are called under the consensus lock; properties may be read by any thread.
+/// rejects connections of older peers. An older release also refuses to open a metadata file that holds a required
+/// version. New entry formats are proposed only after this upgrade. Methods are called under the consensus lock;
+/// properties may be read by any thread.
 /// </remarks>
 /// <param name="offered">The version that this node is configured to speak.</param>
 /// <param name="network">Reaches the other members.</param>
@@ -56,7 +57,9 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
 
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
     /// <param name="server">This node's server.</param>
-    /// <param name="isBootstrapping">Whether initial members, of unknown versions, have yet to join.</param>
+    /// <param name="isBootstrapping">
+    /// Whether some of the cluster's initial members have yet to join, so that their versions are still unknown.
+    /// </param>
     public void Update(RaftServer server, bool isBootstrapping)
     {
         if (_required < NodeCodec.Version && offered >= NodeCodec.Version && server.Role == RaftRole.Leader

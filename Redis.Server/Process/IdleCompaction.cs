@@ -71,8 +71,8 @@ internal sealed class IdleCompaction : IDisposable
     }
 
     /// <summary>
-    /// Starts a background collection, which is usually enough. A later check compacts the heap, but only if that would
-    /// release a quarter of it and the predicted pause is short.
+    /// First starts a background collection, which usually releases enough memory. A later call compacts the heap, but
+    /// only if compaction would release a quarter of the heap and the predicted pause is short.
     /// </summary>
     private void ReleaseMemory()
     {

@@ -116,7 +116,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
     public bool Unblock(RequestStream stream, UnblockReason reason) => Blocked.Unblock(stream, reason);
 
-    /// <summary>A snapshot has replaced the state. On the apply thread, or before the first work.</summary>
+    /// <summary>
+    /// Called when a snapshot has replaced the state, either on the apply thread or before the loop runs its first work
+    /// item.
+    /// </summary>
     public void OnSnapshotInstalled(RaftSnapshot snapshot)
     {
         _context.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
@@ -138,7 +141,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         // Pausing the meter keeps the time spent between commands out of the command statistics.
         _meter.Pause();
 
-        // First continue with a client whose next request was too slow to run inline.
+        // If the previous batch stopped because a client's next request was too slow to run inline, continue with that
+        // client first.
         if (_responder.Unfinished is { } unfinished)
         {
             _responder.Unfinished = null;
@@ -255,8 +259,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
         SetApplied(entry.Id, entry.Time);
 
-        // Reply to the client. If the command has blocked and no client here waits for it, tell the reconciler, because
-        // the client may be gone.
+        // If a client of this node waits for this entry, reply to it. Otherwise, if the command has blocked, its client
+        // may be gone. Tell the reconciler, which removes blocked commands that have lost their clients.
         if (request is not null)
             Answer(stream!, request, entry);
         else if (_context.Waiting.IsWaiting)

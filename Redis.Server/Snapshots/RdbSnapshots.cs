@@ -29,8 +29,8 @@ internal sealed class RdbSnapshots(
     public AppliedProposals Proposals => context.Proposals;
 
     /// <summary>
-    /// Why no snapshot may be taken now, or null. While a replacement data set is being copied into the cluster, its
-    /// chunks exist only in the log, so the log must not be compacted.
+    /// Why no snapshot may be taken now, or null. While a replacement data set is being copied into the cluster, the
+    /// chunks of that data set exist only in the log, so the log must not be compacted.
     /// </summary>
     public string? BlockedReason => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
         : context.Replacement.Copy is not null ? "the cluster is copying data that replace its own"

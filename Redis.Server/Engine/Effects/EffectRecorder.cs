@@ -72,9 +72,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         command.Handler!(_context, args);
         _isCommandRunning = false;
 
-        // There is nothing to record for a failed command, because it has changed nothing. A script works through
-        // nested calls, which have been recorded already. The same is true of an internal command that stands for a
-        // client's command (Form is set).
+        // There is nothing to record for a failed command, because it has changed nothing. A script makes its changes
+        // through nested calls, which have been recorded already. An internal command that stands for a client's
+        // command (Form is set) also makes its changes through nested calls.
         if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
             return;
 
@@ -345,8 +345,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// Records the fields of a FIELDS block. Before <see cref="GroupVersion.ReplicatedFieldExpiries"/>, expiry times
-    /// are not replicated. But a field whose expiry is already in the past is recorded as deleted (HDEL).
+    /// Records the fields of a FIELDS block. Expiry times are replicated only from the group version
+    /// <see cref="GroupVersion.ReplicatedFieldExpiries"/> on. In every version, a field whose expiry is already in the
+    /// past is recorded as deleted (HDEL).
     /// </summary>
     private void RecordFields(CommandArgs args, bool hasValues)
     {

@@ -27,8 +27,8 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
     public void Reset() => _user = null;
 
     /// <summary>
-    /// Decides whether the next request needs a second check. If it does, scripts and SORT, which check permissions
-    /// while they run, also get the user's current rights.
+    /// Decides whether the next request needs a second check. If so, this method also puts the user's current rights
+    /// into the context, because scripts and SORT check permissions while they run.
     /// </summary>
     public void Prepare(in RequestUser user)
     {

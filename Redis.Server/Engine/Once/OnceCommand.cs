@@ -93,7 +93,10 @@ internal static class OnceCommand
     /// the fingerprint, another user could fetch the stored reply and see those keys. All unrestricted users count as
     /// one user.
     /// </summary>
-    /// <remarks>Other requests need no user, because whoever may send them may also read their reply.</remarks>
+    /// <remarks>
+    /// The fingerprint of any other request omits the user, because a user who may send such a request may also read
+    /// its reply.
+    /// </remarks>
     private static RequestFingerprint ExtendLegacyFingerprint(CommandContext context, ulong legacy,
         ReadOnlySpan<byte> bytes,
         bool needsCallerRights)

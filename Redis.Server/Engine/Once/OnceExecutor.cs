@@ -16,7 +16,8 @@ namespace Redis.Server.Engine;
 /// </remarks>
 internal sealed class OnceExecutor(CommandContext context)
 {
-    // A longer reply is sent once and not stored. The token is still recorded, so the request does not run again.
+    // A reply longer than this is sent once and not stored. The token is still recorded, so the request does not run
+    // again.
     private const int MaxStoredReplyBytes = 512 * 1024 * 1024;
 
     // Error codes which mean that the request was not executed and may be retried.
@@ -37,13 +38,13 @@ internal sealed class OnceExecutor(CommandContext context)
     public bool IsRecording => _clientReply is not null;
 
     /// <summary>
-    /// Called when a command throws because of a bug that occurs on every node (<see cref="DeterministicFault"/>). It
-    /// replaces the command's partial reply, which starts at the given offset, with an error.
+    /// Called when a command throws because of a bug that occurs on every node (<see cref="DeterministicFault"/>). The
+    /// callback replaces the command's partial reply, which starts at the given offset, with an error.
     /// </summary>
     public Action<Exception, int>? ReplyInternalError { get; set; }
 
-    // Captures the reply that will be stored. The buffer is bounded because a short request can produce gigabytes
-    // (SRANDMEMBER), and every node would run out of memory at the same entry.
+    // Captures the reply that will be stored. A short request such as SRANDMEMBER can produce a reply of gigabytes. The
+    // buffer is bounded, because otherwise every node would run out of memory at the same entry.
     private RespWriter CapturedReply => field ??= new RespWriter
     {
         MayGrowTo = length =>

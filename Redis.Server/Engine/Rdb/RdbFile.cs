@@ -30,8 +30,8 @@ internal static class RdbFile
     public static ReadOnlySpan<byte> StreamSupplementField => "raft-stream-supplement"u8;
 
     /// <summary>
-    /// Tells the loader that the next set has the opposite encoding, listpack or hash table, to the one that the loader
-    /// would choose by default (<see cref="SetEncodingField"/>).
+    /// Makes the loader reverse its default choice between a listpack and a hash table for the next set
+    /// (<see cref="SetEncodingField"/>).
     /// </summary>
     public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 

@@ -30,8 +30,9 @@ internal enum ScriptVerdict
 /// way, and every replica uses that reply.
 /// </para>
 /// <para>
-/// A script that runs as a read, without a log entry, executes on one node only, which can stop it immediately. For
-/// both kinds of script, other clients receive BUSY once the script has run for busy-reply-threshold.
+/// A script that runs as a read, without a log entry, executes on one node only. That node can stop the script
+/// immediately. Whether or not a script has a log entry, other clients receive BUSY once the script has run for
+/// busy-reply-threshold.
 /// </para>
 /// </summary>
 /// <remarks>Used only on the apply thread, except for <see cref="BusyError"/>.</remarks>

@@ -80,8 +80,8 @@ internal static class SubscribeCommands
     }
 
     /// <summary>
-    /// Checks the permissions again just before subscribing, and returns an error or null. They may have changed while
-    /// the node caught up, and messages are not checked individually.
+    /// Checks the permissions again just before subscribing, and returns an error or null. The permissions may have
+    /// changed while the node caught up, and they are not checked when each message is delivered.
     /// </summary>
     private static string? RecheckPermissions(ClientConnection client, byte[][] names, SubscriptionKind kind)
     {

@@ -88,7 +88,8 @@ internal static class WaitCommands
         while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Requests.HasInputEnded
             && !unblocked.Task.IsCompleted);
         client.Requests.Wait = null;
-        // Cancelling fails if CLIENT UNBLOCK came first. With its ERROR option, the reply is an error.
+        // TrySetCanceled fails if CLIENT UNBLOCK has already ended the wait. If that CLIENT UNBLOCK had the ERROR
+        // option, the WAIT replies with an error.
         bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
         client.Services.Host.ApplyLoop.Complete(client.Requests, reply =>
         {

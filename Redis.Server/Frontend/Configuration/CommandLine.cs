@@ -60,8 +60,8 @@ internal static class CommandLine
     }
 
     /// <summary>
-    /// Whether an argument is an option name without a value, such as "--port". The next argument is then its value,
-    /// even if it starts with "--". The exception is "--save", which may have no value.
+    /// Whether an argument is an option name without a value, such as "--port". The next argument is then the option's
+    /// value, even if that argument starts with "--". The exception is "--save", which may have no value.
     /// </summary>
     public static bool TakesNextArgument(string argument) =>
         IsName(argument) && argument != "--save" && ConfigTokenizer.Split(argument[2..]) is [_];

@@ -131,8 +131,8 @@ internal sealed class Listener : IDisposable
         IEnumerable<string> before = _bound.Where(bound => bound.Port > 0).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
 
-        // If raft.addr is an IP address, the node must not stop listening on it. Otherwise, a node that announces a
-        // non-loopback address must not switch to listening on loopback only.
+        // If raft.addr is an IP address, the node must keep listening on it. If raft.addr is a host name or is not set,
+        // a node that announces a non-loopback address must not switch to listening on loopback only.
         bool isLost = fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address)
             ? LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after)
             : !LocalAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);

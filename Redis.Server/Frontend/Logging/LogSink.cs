@@ -57,7 +57,8 @@ internal sealed class LogSink : IDisposable
     }
 
     /// <summary>
-    /// Checks the log file's path without creating the file, which would then belong to the user who ran the check.
+    /// Checks the log file's path. The check does not create the file, because the file would then belong to the user
+    /// who ran the check.
     /// </summary>
     /// <exception cref="ConfigurationException">The path is a directory, or its directory is missing.</exception>
     public static void Check(ServerOptions options)

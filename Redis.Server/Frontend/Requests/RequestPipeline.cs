@@ -17,7 +17,7 @@ namespace Redis.Server.Frontend;
 /// </remarks>
 internal sealed class RequestPipeline
 {
-    // A client with more bytes of requests in flight waits for replies.
+    // If a client's requests in flight exceed this many bytes, its next request waits until they are answered.
     private const long MaxInFlightBytes = 64 * 1024 * 1024;
 
     private readonly ClientServices _services;
@@ -201,9 +201,9 @@ internal sealed class RequestPipeline
         if (_drained is not { } drained)
             return;
 
-        // With no buffered input, resume the connection inline. The connection is then already reading when the reply
-        // goes out, so the client's next request is not overtaken by later requests of other clients. With buffered
-        // input, resume it on another thread, so that the apply thread does not parse requests.
+        // If no input is buffered, resume the connection inline. The connection is then already reading when the reply
+        // goes out, so the client's next request is not overtaken by later requests of other clients. If input is
+        // buffered, resume the connection on another thread, so that the apply thread does not parse requests.
         if (_socket.Length == 0)
             drained.TrySetResult();
         else if (!drained.Task.IsCompleted)
@@ -219,8 +219,8 @@ internal sealed class RequestPipeline
         bool mayHold = MayHoldRequests();
         while (_requests.StagedCount < _window.BatchSize)
         {
-            // The client's user was deleted. The rest of its pipeline would otherwise run with the deleted user's
-            // rights, or as the default user.
+            // If the client's user was deleted, close the connection. The client's remaining requests would otherwise
+            // run with the deleted user's rights, or as the default user.
             if (_client.HasLostUser)
             {
                 _client.CloseAfterReply();
@@ -365,8 +365,8 @@ internal sealed class RequestPipeline
                 _client.OnInputEnded();
         }
 
-        // Treat the client as gone only after a long wait. After a short wait, it may merely have closed its sending
-        // side and still expect its replies.
+        // If the client's input has ended, treat the client as gone only if the wait was long. After a short wait, the
+        // client may merely have closed its sending side and still expect its replies.
         _disconnectedWhileWaiting |= _requests.IsGone
             && Platform.TickCount - began >= _services.Options.Raft.ElectionTimeout.TotalMilliseconds;
     }

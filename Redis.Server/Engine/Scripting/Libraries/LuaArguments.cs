@@ -21,7 +21,7 @@ internal static class LuaArguments
     /// <summary>
     /// Called by an encoder for each table that it serializes. Counts the work against the script's instruction limit,
     /// and throws if that limit is reached or the output so far (<paramref name="written"/> bytes) is too large.
-    /// Otherwise a table with several references to itself could keep the encoder running indefinitely.
+    /// Without these limits, a table with several references to itself could keep the encoder running indefinitely.
     /// </summary>
     public static void ChargeTable(LuaMachine machine, LuaThread lua, int written)
     {

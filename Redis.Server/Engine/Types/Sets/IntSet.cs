@@ -21,7 +21,7 @@ internal struct IntSet
     }
 
     /// <summary>
-    /// Wraps an intset in a slice of a shared array. It moves to its own array when it outgrows
+    /// Wraps an intset in a slice of a shared array. The intset moves to an array of its own when it outgrows
     /// <paramref name="sliceLength"/>.
     /// </summary>
     public IntSet(byte[] array, int start, int sliceLength)
@@ -129,7 +129,8 @@ internal struct IntSet
     }
 
     /// <summary>
-    /// Moves the intset to its own array if it lies in a shared one. An offset in a shared array is always positive.
+    /// If the intset lies in a shared array, moves it to an array of its own. An intset never starts at offset 0 of a
+    /// shared array, so a positive offset shows that the array is shared.
     /// </summary>
     public void Detach()
     {

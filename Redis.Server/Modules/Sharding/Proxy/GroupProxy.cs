@@ -39,8 +39,8 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     }
 
     /// <summary>
-    /// Relays the reads and writes in a client's staged (parsed, not yet submitted) requests. The other staged requests
-    /// are answered by this node.
+    /// Submits a client's staged requests, which are those that have been parsed but not yet submitted. Reads and
+    /// writes are relayed over the link. This node answers the other requests itself.
     /// </summary>
     public void Submit(RequestStream stream, ProxyLink link)
     {

@@ -5,14 +5,14 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Follows MOVED, ASK and TRYAGAIN on a client's behalf, so that with raft.follower-proxy the client needs no cluster
-/// support. Even without that option, it forwards changes of users and functions to the coordinator (the group whose
-/// log orders them). A request is retried only when all earlier requests are answered. Apply thread only.
+/// support. Even without that option, this class forwards changes of users and functions to the coordinator (the group
+/// whose log orders them). A request is retried only when all earlier requests are answered. Apply thread only.
 /// </summary>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
     IApplyLoop applyLoop, Func<string?> ownLeader)
 {
-    // This many consecutive redirects are followed at once. More mean that the groups' slot tables disagree, so further
-    // retries back off.
+    // Up to this many consecutive redirects are followed without a delay. A longer chain means that the groups' slot
+    // tables disagree, so further retries back off.
     private const int ImmediateHops = 3;
     private const int MinDelayMilliseconds = 20;
     private const int MaxDelayMilliseconds = 200;

@@ -107,7 +107,7 @@ internal sealed class ShardTable : ITopology
                 return null;
             }
 
-            // With version 0, these slots are overwritten by the added group's own table at the next merge.
+            // Reset the versions of these slots to 0, so that the added group's own table wins the next merge.
             owners.Versions[range.First..(range.Last + 1)].Clear();
         }
 
@@ -124,9 +124,9 @@ internal sealed class ShardTable : ITopology
             { Successors = Successors };
 
     /// <summary>
-    /// This table with the node lists and their versions taken from <paramref name="other"/>, so that a REPLACE that
-    /// repeats a known list does not reset the list's version. If the operator has given different nodes for another
-    /// group, the operator's list is kept.
+    /// Copies this table, taking the node lists and their versions from <paramref name="other"/>. A REPLACE that
+    /// repeats a known list thus does not reset the list's version. However, if this table (the operator's) lists
+    /// different nodes for a group other than this node's group, that list is kept.
     /// </summary>
     public ShardTable WithKnownNodes(ShardTable? other) => other is null ? this
         : new(Own.Id, [.. _groups.Select(group => other.Find(group.Id) is { } known

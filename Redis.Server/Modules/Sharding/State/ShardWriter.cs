@@ -8,7 +8,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The kinds of the module's log entries. The numbers are stored in the log and sent between groups. Metadata means the
-/// users, function libraries and scripts of all groups; the coordinator is the group that orders its changes.
+/// users, function libraries and scripts of all groups; the coordinator is the group that decides the order of changes
+/// to the metadata.
 /// </summary>
 internal enum ShardAction : byte
 {
@@ -69,13 +70,16 @@ internal enum ShardAction : byte
     /// <summary>Makes this group the coordinator, which begins a new epoch (a coordinator's term).</summary>
     TakeOver = 18,
 
-    /// <summary>Names another coordinator within the epoch.</summary>
+    /// <summary>Makes another group the coordinator, without beginning a new epoch.</summary>
     HandOver = 19,
 
     /// <summary>Switches to <see cref="Gossip"/>, because another group runs release 0.2.0.</summary>
     BeginGossip = 20,
 
-    /// <summary>Records that a group that was forced to serve has since caught up with all other groups.</summary>
+    /// <summary>
+    /// Records that this group has caught up with all other groups. It may have lacked changes before, for example
+    /// because an operator forced it to serve its slots.
+    /// </summary>
     CaughtUp = 21,
 
     /// <summary>Lets this group's metadata replace that of a group from which it has diverged.</summary>

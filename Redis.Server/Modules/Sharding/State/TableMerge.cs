@@ -23,9 +23,10 @@ internal static class TableMerge
             ? version : known.VersionOf(slot)));
 
     /// <summary>
-    /// RAFT.SHARDGROUP REPLACEIF, whose sender may have an outdated table. This group accepts the changes that it may
-    /// decide: giving away its own slot, completing an import, or claiming an unassigned slot. It also accepts the
-    /// start of an import from the slot's known owner, and any owners for a slot that has no version yet.
+    /// RAFT.SHARDGROUP REPLACEIF, whose sender may have an outdated table. This group accepts the changes that it has
+    /// the authority to make: giving away its own slot, completing an import, or claiming an unassigned slot. It also
+    /// accepts the start of an import, if both tables name the same group as the slot's current owner. For a slot that
+    /// has no version yet, it accepts any owners.
     /// </summary>
     public static ShardTable Request(ShardTable known, ShardTable given, long version) => Combine(given, known, slot =>
     {
@@ -38,7 +39,9 @@ internal static class TableMerge
         return (!accepts, mayDecide && !HasSameOwners(known, given, slot) ? version : known.VersionOf(slot));
     });
 
-    /// <summary>Merges another group's table. Returns the same instance if it has nothing new.</summary>
+    /// <summary>
+    /// Merges another group's table. Returns <c>known</c> itself if the received table has nothing new.
+    /// </summary>
     public static ShardTable Merge(ShardTable known, ShardTable received, bool resetsNodes)
     {
         // A restored group has a new id, called its successor. First make both tables use the latest ids.
