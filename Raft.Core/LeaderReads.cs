@@ -151,9 +151,9 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>
-    /// Whether the lease is valid (thesis, section 6.4.1). A voter that answered a round grants no vote until an
-    /// election timeout has passed since that round began. This guarantee ends when this leader starts a leadership
-    /// transfer.
+    /// Whether the lease is valid (thesis, section 6.4.1). After a majority has answered a round, those voters grant no
+    /// vote for an election timeout, counted from the start of the round. No other leader can be elected during that
+    /// time, unless this leader starts a leadership transfer.
     /// </summary>
     private bool HasLease(Leadership leadership) =>
         state.Options.LeaseReads

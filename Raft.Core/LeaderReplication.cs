@@ -241,7 +241,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// <returns>The interval to request, or zero.</returns>
     private TimeSpan RequestQuiescence(Peer peer)
     {
-        // A new request needs a round number of its own, by which the peer's agreement is recognized.
+        // The leader recognizes the peer's agreement by the round number that the reply echoes. A new request can
+        // therefore be made only if it can get a round number of its own.
         bool shouldQuiesce = IsIdle
             && peer is { State: PeerState.Replicate, IsPendingVoter: false, IsDisconnected: false }
             && peer.Match == state.Log.Last.Index && (!peer.IsNewQuiescenceRequest || Leadership.MayMarkRound);
@@ -266,7 +267,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// </summary>
     private bool SendTo(Peer peer)
     {
-        // The peer has lost its disk, and with it the entries that it had acknowledged.
+        // Send nothing to a peer that has lost its disk, and with it the entries that it had acknowledged.
         if (peer.IsWiped)
             return false;
 
@@ -303,9 +304,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// While entries are in flight, sends another message only if at least twice as many entries are waiting as are in
-    /// flight. Every message costs the peer a sync, so many small ones would saturate its disk (compare Nagle's
-    /// algorithm, RFC 896).
+    /// Whether enough entries are waiting to justify another message: at least twice as many as are in flight. Every
+    /// message costs the peer a sync, so many small ones would saturate its disk (compare Nagle's algorithm, RFC 896).
     /// </summary>
     private bool HasEnoughToBatch(Peer peer) =>
         state.Log.Last.Index + 1 - peer.Next >= 2 * (peer.Next - 1 - peer.Match);
@@ -339,7 +339,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             entries = witnesses.WithoutPayloads(entries.Span);
 
         long last = previous + entries.Length;
-        // More entries are waiting, so time this message's round trip, from which the send window is sized.
+        // If more entries are waiting, measure this message's round-trip time, which is used to size the send window.
         if (entries.Length > 0 && last < end && peer.Window.CanMeasure && Leadership.MayMarkRound)
             peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
 

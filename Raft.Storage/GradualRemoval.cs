@@ -8,9 +8,9 @@ namespace Raft.Storage;
 /// </summary>
 /// <remarks>
 /// Call <see cref="Begin"/> before the file is replaced, and <see cref="End"/> afterwards. In between, a temporary hard
-/// link keeps the old file alive. An open handle would do that too, but if the process were killed, the kernel would
-/// free the whole file before closing the sockets. The other members would then be slow to notice that this node is
-/// dead.
+/// link keeps the old file alive. An open handle would keep it alive too. But if the process were killed while it held
+/// that handle, the kernel would free the whole file before closing the sockets. The other members would then be slow
+/// to notice that this node is dead.
 /// </remarks>
 internal sealed class GradualRemoval
 {

@@ -14,7 +14,8 @@ internal sealed class LogSyncer : IDisposable
     // A larger batch is written and synced in pieces of this size, so that it is not mistaken for a stalled disk.
     private const int PieceBytes = 8 * 1024 * 1024;
 
-    // How often to check that the data directory still exists. Writes to its open files would succeed without it.
+    // How often to check that the data directory still exists. Writes to the open files would keep succeeding even if
+    // the directory had been deleted.
     private static readonly TimeSpan PresenceCheckInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly DataDirectory _directory;
@@ -323,8 +324,9 @@ internal sealed class LogSyncer : IDisposable
             Remove(below);
     }
 
-    // A closure is allocated on entry to its method. Remove and Prepare are separate methods so that an ordinary sync
-    // allocates nothing.
+    // A method whose lambda captures a parameter or a top-level local allocates the closure on every call, even if the
+    // lambda is not reached. The lambdas are therefore kept in Remove and Prepare, which an ordinary sync does not
+    // call.
     private void Remove(uint below) => InBackground(() => _segments.RemoveBelow(below));
 
     /// <summary>Creates the next segment in advance, so that no write has to wait for it.</summary>

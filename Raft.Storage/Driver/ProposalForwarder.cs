@@ -10,9 +10,9 @@ namespace Raft.Storage.LowLevel;
 /// Each proposal carries an id (session and sequence number), which also appears in its log entry. Proposals travel in
 /// batches called frames. Frames can be lost with a connection, so unresolved proposals are resent from the oldest on,
 /// and the leader drops duplicates (<see cref="ProposalDeduplicator"/>). Unresolved proposals go to a new leader only
-/// after this member has applied an entry of a later term. That entry proves that the old leader's copies will never
-/// commit (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause, and each proposal is applied
-/// at most once and in order.
+/// after this member has applied an entry of a later term. That entry proves that any copies of those proposals in the
+/// old leader's log will never commit (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause,
+/// and each proposal is applied at most once and in order.
 /// <para>
 /// A deposed leader uses the same mechanism to resolve the entries that it had appended. A leader also queues new
 /// proposals here if it cannot append them at once, or if proposals that it forwarded as a follower are still
@@ -57,8 +57,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     private long _silenceLimit = InitialSilenceLimit;
 
     // Resending uses slow start: first one frame, then twice as many bytes each time everything sent has been resolved.
-    // A leader that is merely slow has already received the proposals, and must not be sent the whole backlog at every
-    // retry.
+    // The reason is that the leader may be merely slow. It then has the proposals already, and must not be sent the
+    // whole backlog at every retry.
     private long _resendWindow;
     private long _resendBudget; // the bytes that are left of _resendWindow
 
@@ -258,8 +258,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     private void Send(IPeerLink link, IFrameQueue queue, long term)
     {
         bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
-        // Start over after a new connection, a new term or a lost large proposal. Otherwise widen the resend window
-        // once it is used up and everything sent is resolved.
+        // Start over after a new connection, a new term or a lost large proposal. In all other cases, widen the resend
+        // window once it is used up and everything sent is resolved.
         if (queue != _queue || term != _term || isLargeProposalLost)
         {
             if (time.Milliseconds() < _resendAt)

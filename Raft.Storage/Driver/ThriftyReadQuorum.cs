@@ -42,8 +42,8 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 
 
         // Hold the heartbeat if the voter was not needed for the last round, and was sent the same heartbeat (apart
-        // from the round number) less than HoldTime ago. Also require that the clock has advanced since then. If a test
-        // has frozen the clock, the timer that releases held heartbeats would never fire.
+        // from the round number) less than HoldTime ago. If the clock has not advanced since then, do not hold it: a
+        // test may have frozen the clock, and the timer that releases held heartbeats would then never fire.
         if (voter.IsSpare && now > voter.SentAt && time.GetElapsedTime(voter.SentAt, now) < HoldTime
             && message == voter.Sent with { Round = message.Round })
         {

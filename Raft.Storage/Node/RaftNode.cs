@@ -23,8 +23,8 @@ public static class RaftNode
         ArgumentNullException.ThrowIfNull(stateMachine);
         options.Validate();
 
-        // Disk is null for the real disk. Precompile the election code, so that the first failover is not slowed by the
-        // JIT compiler.
+        // Precompile the election code, so that the JIT compiler does not slow the first failover. Skip this if the
+        // node has been given a substitute for the real disk.
         if (options.Disk is null)
             JitWarmUp<TResult>.Begin();
 
@@ -164,8 +164,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     internal TimeProvider TimeProvider => _options.TimeProvider;
 
     /// <summary>
-    /// Completes at the first call that needs a running node. A hosted node is then opened even if its host has not
-    /// started yet.
+    /// Completes at the first call that needs a running node. If the node runs under the .NET generic host,
+    /// <c>HostedNode</c> opens it at that point, without waiting for its own StartAsync to be called.
     /// </summary>
     internal Task FirstCall => _firstCall.Task;
 
@@ -447,7 +447,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
             return;
 
-        _requests.Submit(); // submit the queued calls first, so that batching does not change their outcome
+        // Submit the calls that still wait to be batched. Otherwise they would be refused below, whereas without
+        // batching they would already have reached Raft.
+        _requests.Submit();
         lock (_opening)
             _member.Dispose();
 
@@ -460,7 +462,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal void Open()
     {
-        // A host may dispose of the node while it is being opened.
+        // The .NET generic host may dispose of the node while it is being opened.
         lock (_opening)
         {
             ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
@@ -671,7 +673,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         && !Completion.IsCompleted;
 
     /// <summary>
-    /// Throws if the node is disposed or has stopped. It is checked only when a call begins, so a pending call never
+    /// Throws if the node is disposed or has stopped. This check runs only when a call begins, so a pending call never
     /// gets an ObjectDisposedException.
     /// </summary>
     private void EnsureRunning()

@@ -5,8 +5,8 @@ namespace Raft.Storage;
 
 /// <summary>
 /// An item in the queue of a <see cref="StateMachineLoop{TResult}"/>. It is one of three things: a committed entry, a
-/// read or an action. An entry that was proposed on this node comes with its request. For a read, the entry has index
-/// 0.
+/// read or an action. A committed entry has a <c>Request</c> only if it was proposed on this node. A read has a
+/// <c>Request</c> and an empty <c>Entry</c>, whose index is 0.
 /// </summary>
 internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, Request? Request, Action? Action = null)
 {

@@ -19,8 +19,9 @@ internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmissio
     /// </summary>
     public bool TryGetCondition(in Proposer waiter, bool wasSent, out IProposalCondition? condition)
     {
-        // ConditionOf returns null if a watched key has changed. A proposal that was sent before may already be in the
-        // leader's log, so it cannot be aborted here. It is resent with a condition that always fails.
+        // ConditionOf returns null if a watched key has changed. The transaction is then aborted, unless it was sent
+        // before and so may already be in the leader's log. In that case it is resent with a condition that always
+        // fails.
         condition = waiter.UncarriedWatches is not { } watches ? null
             : watchCheck.ConditionOf(watches) ?? (wasSent ? WatchCondition.Unmet : null);
         return condition is not null || waiter.UncarriedWatches is null;

@@ -70,8 +70,9 @@ internal sealed class RdbValueReader(DataOptions options)
 
     /// <summary>
     /// Whether an error message may name an unsupported feature that RDB version <paramref name="sinceVersion"/>
-    /// introduced. Older releases report only an unknown type. A script can store the message in a key, so all members
-    /// must produce the same text. The new text is therefore used only once the group version is high enough.
+    /// introduced. A script can store the message in a key, so all members must produce the same text. Older releases
+    /// of this server report only an unknown type. The feature is therefore named only once the group version shows
+    /// that all members name it.
     /// </summary>
     public bool MayNameUnsupportedFeature(int sinceVersion) =>
         Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Engine.GroupVersion.Redis88Details;
@@ -79,8 +80,8 @@ internal sealed class RdbValueReader(DataOptions options)
     private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
 
     /// <summary>
-    /// Creates the error for an unknown type. A file of a newer RDB version is rejected only when it contains such a
-    /// type, because the encodings of existing types never change.
+    /// Creates the error for an unknown type. New RDB versions never change the encodings of existing types, so a file
+    /// of a newer version is accepted unless it contains an unknown type.
     /// </summary>
     private RdbFormatException UnknownTypeError(RdbInput input, RdbType type) =>
         RdbFormat.IsKnown(Version, GroupVersion)

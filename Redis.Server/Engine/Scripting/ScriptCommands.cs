@@ -4,10 +4,10 @@ namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Implements EVAL, EVALSHA, their read-only variants and the SCRIPT subcommands.</summary>
 /// <remarks>
-/// A call that is known to be read-only runs as a read, without a log entry; each command's predicate below decides
-/// that. The script cache is replicated, so only the application of a log entry (<c>IsApplying</c>) may change it. A
-/// read on the leader (<c>MayWriteBack</c>) that needs to change the cache sets <c>NeedsWriteBack</c>, and is then
-/// proposed as an entry. A read on a follower leaves the cache unchanged.
+/// A call that is known to be read-only runs as a read, without a log entry; each command in <c>Rows</c> has a
+/// predicate that recognizes such calls. The script cache is replicated, so only the application of a log entry
+/// (<c>IsApplying</c>) may change it. A read on the leader (<c>MayWriteBack</c>) that needs to change the cache sets
+/// <c>NeedsWriteBack</c>, and is then proposed as an entry. A read on a follower leaves the cache unchanged.
 /// </remarks>
 internal static class ScriptCommands
 {
@@ -96,8 +96,8 @@ internal static class ScriptCommands
 
         if (isOverMaxmemory && !isDeclaredReadOnly)
         {
-            // Redis rejects the command before it looks up the script, except inside MULTI/EXEC, where it reports the
-            // script's own OOM error.
+            // Redis has two errors for this case. Normally it rejects the command up front, with the general OOM error.
+            // Inside MULTI/EXEC it gives the error that is specific to scripts.
             context.Reply.Error(context.IsInTransaction
                 ? "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"u8
                 : "OOM command not allowed when used memory > 'maxmemory'."u8);

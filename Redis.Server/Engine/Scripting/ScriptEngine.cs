@@ -48,9 +48,9 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _usePortable;
     private readonly int _useRedis88Details;
 
-    // Each of these arrays refers to three Lua tables, one per use: loading a library, running a function, and running
-    // a script. _versionTables has the tables that hold REDIS_VERSION, and _globals has the tables of globals.
-    // _serverAliases has the "redis" tables that the global "server" refers to.
+    // Lua code runs in three situations: loading a library, running a function, and running a script. Each of the next
+    // three arrays refers to one Lua table per situation. _versionTables has the tables that hold REDIS_VERSION, and
+    // _globals has the tables of globals. _serverAliases has the "redis" tables that the global "server" refers to.
     private readonly int[] _versionTables;
     private readonly int[] _globals;
     private readonly int[] _serverAliases;
@@ -97,8 +97,9 @@ internal sealed class ScriptEngine : IDisposable
         _functionEnvironment = lua.CreateReference();
         _scriptEnvironment = lua.CreateReference();
 
-        // Create these objects last: the earlier ones must keep the addresses that they had in the previous release, or
-        // table iteration order would differ in a mixed cluster (see ObjectSpace).
+        // Create the objects for portable math and the Redis 8.8 details last, so that the objects above keep the
+        // addresses that they had in the previous release. Addresses affect the iteration order of Lua tables, which
+        // must be the same on old and new members (see ObjectSpace).
         lua.PushReference(preparePortable);
         lua.NewTable();
         Add(lua, MathLibrary.PortableFunctions);

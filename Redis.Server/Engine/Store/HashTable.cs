@@ -237,7 +237,8 @@ internal abstract class HashTable<TItem>
     protected ref Entry At(int index) => ref _chunks[index >> ChunkBits][index & (ChunkSize - 1)];
 
     /// <summary>
-    /// The bucket of a hash. While rehashing, a bucket of the old table that has been migrated lives in the new one.
+    /// The bucket of a hash. During a rehash, it is in the new array if the hash's old bucket has already been
+    /// migrated, and otherwise in the old array.
     /// </summary>
     protected ref int Bucket(uint hash)
     {

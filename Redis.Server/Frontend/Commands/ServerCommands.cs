@@ -50,9 +50,9 @@ internal static class ServerCommands
         HashSet<string> sections = SectionsIn(args);
         ClientSession session = client.Session;
         session.OnInfo(sections);
-        // A follower may present itself as a master, because client libraries send no writes to a replica. Those
-        // libraries take the role from INFO replication. The reported role is therefore recorded, and the client is
-        // disconnected if that role becomes wrong.
+        // Client libraries read a node's role from INFO replication, and send no writes to a replica. To receive their
+        // writes, a follower may present itself as a master. The role that INFO replication reports is recorded, so
+        // that the client can be disconnected if that role becomes wrong.
         ReportedRole role = client.Services.Role;
         bool isFollower = sections.Contains("replication")
             ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);

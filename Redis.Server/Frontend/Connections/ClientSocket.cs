@@ -9,8 +9,8 @@ internal sealed class ClientSocket
     // The limit of unparsed input that is buffered while earlier requests are still in progress.
     private const int MaxReadAhead = 1024 * 1024;
 
-    // A client's disconnect is seen only after all its pipelined requests are read. A client in a blocking command may
-    // wait indefinitely, so the limit is higher for such a client.
+    // A client's disconnect is seen only after all its pipelined requests are read. A blocking command may wait
+    // indefinitely, so a blocked client gets a higher limit, which lets the server read far enough to see a disconnect.
     private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
 
     private readonly TransportReader _input;

@@ -19,7 +19,8 @@ internal static class PauseRules
         Command? command = client.Commands.Lookup(args);
 
         // Unknown, malformed and unauthenticated requests are refused at once. Commands that the network thread answers
-        // itself (InlineReply) never wait. Neither does a peer's handshake: electing a leader may need that connection.
+        // itself (InlineReply) never wait. A peer's handshake never waits either, because electing a leader may need
+        // that connection.
         if (command is null || !command.Accepts(args.Count) || command == ConnectionCommands.Peer
             || command is LocalCommand { InlineReply: not null } || Gate.NeedsAuth(client, command))
         {

@@ -161,9 +161,9 @@ internal sealed class UserEntries(UserDirectory users)
         else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, FirstRule), out AclRights after)
             is { } error)
         {
-            // The entry has only password hashes. On the client's node, the observer puts the typed password back into
-            // the error. That is skipped inside RAFT.ONCE (an idempotent request), because its reply is stored for
-            // retries and must be identical on all nodes.
+            // The log entry has only password hashes, so the error may quote a hash. On the client's node, the observer
+            // replaces that hash with the password that the client typed. The replacement is skipped inside RAFT.ONCE
+            // (an idempotent request), because the reply is stored for retries and must be identical on all nodes.
             IAclErrorObserver? observer = context.Once.IsRecording ? null : context.DenialObserver;
             context.Reply.Error($"ERR {observer?.AsTyped(error) ?? error}");
         }

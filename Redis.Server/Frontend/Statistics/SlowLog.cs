@@ -31,8 +31,9 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
     {
         long now = Platform.UtcNow.ToUnixTimeSeconds();
         Statistics = (Statistics.Count + 1, Math.Max(Statistics.Longest, microseconds), Statistics.Sum + microseconds);
-        // Some commands arrive here without the name as the client spelled it. Guess its case from the client's MULTI
-        // or EXEC. An internal log command (one with a Form) is shown as the client command that it stands for.
+        // An internal log command (one with a Form) is shown as the client command that it stands for. For such a
+        // command, and for one that arrives without arguments, the client's spelling of the name is not known. Use
+        // lower case if the client's last MULTI or EXEC was in lower case.
         bool isLowerCase = client is { SentLowerCaseMultiExec: true };
         IReadOnlyList<byte[]> words = command.Form is { } form
             ? [.. NamesOf(form.ClientCommand, isLowerCase || client is null), .. form.Arguments(args)]

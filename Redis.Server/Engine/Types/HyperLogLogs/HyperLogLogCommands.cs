@@ -91,7 +91,8 @@ internal static class HyperLogLogCommands
                 return;
             }
 
-            // On the leader, a read asks to be proposed as a log entry. Applying that entry stores the estimate.
+            // A read must not store the estimate. So if this PFCOUNT runs as a read on the leader, ask for it to be
+            // proposed as a log entry. The estimate is stored when that entry is applied.
             context.NeedsWriteBack = context.MayWriteBack;
             if (context.IsApplying)
                 StoreEstimate(context, args[1], cardinality);
@@ -264,8 +265,8 @@ internal static class HyperLogLogCommands
 
     /// <summary>
     /// Finds a HyperLogLog for writing, and its position in the key table (<paramref name="entry"/>, negative if
-    /// absent). Returns false after replying with an error if the key holds something else. For an absent key it
-    /// returns true, after writing <paramref name="errorIfAbsent"/> if that is given.
+    /// absent). Returns false after replying with an error if the key holds something else. If the key is absent,
+    /// returns true, and also replies with <paramref name="errorIfAbsent"/> unless that argument is empty.
     /// </summary>
     private static bool TryWrite(
         CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry,

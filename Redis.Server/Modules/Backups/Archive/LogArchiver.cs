@@ -16,7 +16,7 @@ namespace Redis.Server.Modules.Backups;
 /// After each upload the leader commits a checkpoint, a log entry that records the last archived entry
 /// (<see cref="ArchiveState"/>). Every node keeps the entries after the checkpoint when it compacts its log, so a new
 /// leader continues without a gap. The leader also commits a checkpoint before each periodic upload. The timestamp of
-/// that entry proves to a restore that the archive is complete up to that time, even if the group was idle.
+/// that checkpoint proves to a restore that the archive is complete up to that time, even if the group was idle.
 /// </para>
 /// <para>
 /// The amount of log that is kept for the archive is bounded (<see cref="SnapshotManager.RetainAfter"/>), so a slow or
@@ -33,8 +33,8 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     private const long MaxBacklogBytes = 8 << 20;
 
     /// <summary>
-    /// The minimum number of upload intervals between two base snapshots. Without it, a store that cannot keep up would
-    /// be flooded with snapshots.
+    /// The minimum number of upload intervals between two base snapshots. Without this minimum, a store that cannot
+    /// keep up would be flooded with snapshots.
     /// </summary>
     private const int IntervalsBetweenBases = 10;
 

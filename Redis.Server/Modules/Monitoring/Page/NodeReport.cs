@@ -81,8 +81,8 @@ internal sealed record NodeReport
     public required double SnapshotAge { get; init; }
 
     /// <summary>
-    /// Seconds since the last backup. If there has been no backup yet, this is the seconds since startup, or a negative
-    /// number if backups are not scheduled.
+    /// Seconds since the last backup. Before the first backup, it is the seconds since startup if backups are
+    /// scheduled, and a negative number if they are not.
     /// </summary>
     public required double BackupAge { get; init; }
 

@@ -92,7 +92,7 @@ internal sealed class SourceLink : IDisposable
         long offset = _source.Offset;
         switch (reply.Split(' '))
         {
-            // The source has this cluster's own replication id, so it replicates from this cluster: a loop.
+            // If the source reports this cluster's own replication id, then it replicates from this cluster: a loop.
             case ["+FULLRESYNC", var replicationId, _]
                 when DerivedReplicationId.AreSame(replicationId, _context.ReplicaFeed.Backlog.ReplicationId):
                 await BreakLoopAsync("it is a replica of this cluster").ConfigureAwait(false);
@@ -228,7 +228,8 @@ internal sealed class SourceLink : IDisposable
 
     private async Task ProposeChunkAsync(int length)
     {
-        // Backpressure: Copy parses the applied chunks in the background. Wait while its queue is full.
+        // Backpressure: once applied, chunks are queued in Replacement.Copy, which parses them in the background. Wait
+        // while that queue is full.
         while (_context.Replacement.Copy is { IsFull: true })
             await Task.Delay(RetryDelay).ConfigureAwait(false);
 
@@ -330,7 +331,8 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Ends a replication loop: the cluster keeps its data and becomes a master again.</summary>
     private async Task BreakLoopAsync(string reason)
     {
-        // Members of an older release do not know the LoopDetected step, so only stop replicating.
+        // Members of an older release do not know the LoopDetected step. While the group may have such members, stop
+        // replicating without becoming a master.
         if (_context.Version < GroupVersion.ReplicationLoops)
             await RefuseAsync(reason).ConfigureAwait(false);
 

@@ -163,10 +163,10 @@ internal static class ShardGroupCommand
             : ShardCommands.Fail(reply, error);
 
     /// <summary>
-    /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE. The revision, from STATE, counts the changes
-    /// of this group's table, and must still be current. The version is a different number, which orders the changes of
-    /// a slot's owner across all groups. The changed slots get a version above the given version. Replies with the new
-    /// revision.
+    /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE. The revision counts the changes of this
+    /// group's table. The caller reads it with STATE, and the command fails if it has changed since. A version is a
+    /// different kind of number: it orders the changes of a slot's owner across all groups. Each changed slot gets a
+    /// version that is higher than the given one. Replies with the new revision.
     /// </summary>
     private static bool ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {

@@ -22,7 +22,7 @@ internal readonly record struct ImportNumber(EntryId Lock, int Chunk)
 /// Writes and parses <c>RAFT.IMPORT term session key dump [key dump ...]</c>, which sends migrating keys to their new
 /// group. <c>session</c> identifies the migration. In place of the term, MIGRATE sends term:index of the entry that
 /// locked the keys. A large value is sent in chunks: each request then has term:index:chunk-number and a single key.
-/// Its dump argument holds the commands that build the value.
+/// That key's dump argument holds commands that build the value.
 /// </summary>
 internal static class ImportRequest
 {

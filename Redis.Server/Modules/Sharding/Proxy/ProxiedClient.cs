@@ -59,9 +59,9 @@ internal sealed class ProxiedClient : IRequester
 
     /// <summary>
     /// Writes a null placeholder for a queued command that must run on the client's own node. That node replaces the
-    /// placeholder (<see cref="RelayedReplies"/>). A follower of release 0.2.0 does not replace the placeholder of
-    /// WAIT, so that follower gets an error instead. Such a follower is the only sender for which <c>StopsAtRefusal</c>
-    /// is false.
+    /// placeholder (<see cref="RelayedReplies"/>). WAIT is an exception if the client's node runs release 0.2.0: such a
+    /// node would not replace the placeholder, so it gets an error instead. Only that release leaves
+    /// <c>StopsAtRefusal</c> false, which is how it is recognized.
     /// </summary>
     public void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply)
     {
