@@ -14,10 +14,10 @@ internal sealed class NodeFaultException(string message, Exception? cause = null
     {
         NodeFaultException fault => fault,
         _ when exception.GetBaseException() is OutOfMemoryException => new NodeFaultException(
-            "This node has no memory left for what the other nodes do as well, and stops before its data differs from theirs. Give it more memory, or the cluster a lower maxmemory, and start it again",
+            "This node has no memory left to run a command, and stops before its data differs from the other nodes'. Give it more memory or lower maxmemory, then restart it",
             exception),
         _ => new NodeFaultException(
-            $"This node cannot do what the other nodes do, and stops before its data differs from theirs: {exception.Message}",
+            $"This node cannot run a command, and stops before its data differs from the other nodes': {exception.Message}",
             exception),
     };
 }

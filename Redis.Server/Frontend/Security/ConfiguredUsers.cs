@@ -54,7 +54,7 @@ internal static class ConfiguredUsers
     {
         if (!users.UsesFile && users.Replicated.TryFind(UserDirectory.DefaultName, out _))
         {
-            return "the default user is the cluster's since ACL SETUSER default: change its password with ACL SETUSER default";
+            return "ACL SETUSER has made the default user replicated: change its password with ACL SETUSER default";
         }
 
         users.SetDefaultPassword(section.RequirePass);
