@@ -135,9 +135,9 @@ internal sealed class Node : INode
 
     /// <summary>
     /// Called when an ACL user has changed. Disconnects the user's clients that are subscribed to a channel that is no
-    /// longer permitted, because the ACL is not checked for each message. This method also disconnects a subscriber or
-    /// monitor that was admitted without a password after a password had been set. That happens if this node had not
-    /// yet applied the change when the client connected.
+    /// longer permitted, because the ACL is not checked for each message. A lagging node may also have admitted a
+    /// subscriber or monitor without a password although the cluster already required one. Such a client is
+    /// disconnected too.
     /// </summary>
     private static void DisconnectSubscribersOf(AclUser user, ClientServices services)
     {

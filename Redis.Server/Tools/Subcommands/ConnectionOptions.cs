@@ -5,8 +5,8 @@ namespace Redis.Server.Tools;
 /// </summary>
 internal static class ConnectionOptions
 {
-    // The options that name TLS files. ServerOption is the server's equivalent option: its value is copied there, so
-    // that the server's code can load the file.
+    // The options that name TLS files. The path given on the command line is copied into the server option named by
+    // ServerOption, so that the server's code can load the file.
     private static readonly (string Name, string ValueName, string ServerOption, string Description)[] Files =
     [
         ("--cacert", "file", "tls-ca-cert-file", "The certificate authorities to trust. Default: the system's."),

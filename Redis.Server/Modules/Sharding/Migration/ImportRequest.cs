@@ -7,8 +7,8 @@ namespace Redis.Server.Modules.Sharding;
 /// The sequence number of an import, by which the target group detects duplicate and delayed imports of a slot.
 /// </summary>
 /// <param name="Lock">
-/// The source group's log entry that locked the keys or began the copy. Its index is 0 if an operator sent RAFT.IMPORT
-/// with only a term.
+/// The source group's log entry that locked the keys, or that began copying a large value. RAFT.IMPORT names this entry
+/// as "term:index". An operator may leave out the index, which is then 0.
 /// </param>
 /// <param name="Chunk">
 /// The chunk number, from 1, if a large value is sent in chunks; 0 if the import holds complete values.
