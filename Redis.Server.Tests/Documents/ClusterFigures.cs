@@ -43,7 +43,8 @@ internal static partial class ClusterFigures
 
         text.Append("\n| load at a fixed rate | server | requests/s | p50, ms | p99, ms | p99.9, ms |\n");
         text.Append("|---|---|---|---|---|---|\n");
-        foreach (JsonElement row in root.GetProperty("openLoop").EnumerateArray())
+        foreach (JsonElement row in root.GetProperty("openLoop").EnumerateArray()
+            .Where(row => row.GetProperty("Target").GetString() is "yardstick" or "cluster"))
         {
             string snapshot = row.GetProperty("DuringSnapshot").GetBoolean() ? ", with a snapshot" : "";
             string server = row.GetProperty("Target").GetString() == "cluster" ? "three nodes" : "one redis-server";

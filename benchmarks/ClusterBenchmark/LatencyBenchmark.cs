@@ -17,7 +17,7 @@ internal static class LatencyBenchmark
     public static List<OpenLoopFigures> Run(BenchmarkPlan plan, Targets targets, List<Measurement> measurements)
     {
         Console.WriteLine("\nAt a fixed rate: p50, p99 and p99.9 in ms, medians of the rounds");
-        int[] compared = [Targets.Yardstick, Targets.Cluster];
+        int[] compared = [.. targets.Started.Where(target => target != Targets.Etcd)];
         List<OpenLoopFigures> all = [];
         foreach (Measurement m in measurements.Where(
             m => m.Load is { Command: "SET" or "GET", Clients: 50, Pipeline: 1, ValueBytes: 64 }))
@@ -25,6 +25,11 @@ internal static class LatencyBenchmark
             Compare(m.Load.Command, target => m.PerSecond(target) * ShareOfPeak, takesSnapshot: false);
         }
 
+        // A running server that the user has named must not be filled with a million keys.
+        if (plan.Address is not null)
+            return all;
+
+        compared = [.. compared.Where(target => target != Targets.BareLoop)]; // it takes no snapshots
         foreach (int target in compared)
         {
             new Dataset(SnapshotKeys, valueLength: 64).Fill(targets.AddressOf(target).Port);
@@ -59,7 +64,9 @@ internal static class LatencyBenchmark
         Task snapshots = takesSnapshot ? StartSnapshotsAsync(targets, target) : Task.CompletedTask;
         (double, double, double) percentiles = load.Run(command == "SET", rate, Seconds);
         snapshots.GetAwaiter().GetResult();
-        WaitForSnapshots(targets, target);
+        if (takesSnapshot)
+            WaitForSnapshots(targets, target);
+
         return percentiles;
     }
 
