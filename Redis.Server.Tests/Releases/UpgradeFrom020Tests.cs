@@ -38,7 +38,7 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
             await ReplaceAsync(load, node, program: null);
 
         foreach (TestNode node in nodes)
-            await Eventually.TrueAsync("group version 4", async () => await VersionAsync(node) == GroupVersion.Newest);
+            await Eventually.TrueAsync("the new version", async () => await VersionAsync(node) == GroupVersion.Newest);
 
         await UseEveryNodeAsync(load, leader: nodes[0]);
         Assert.That(await nodes[2].AskAsync("RAFT.ONCE", "token 1", "INCR", "once 1"), Is.EqualTo(":1"),

@@ -45,7 +45,7 @@ internal sealed class UpgradeTests() : RollingUpgrade("5397305")
 
         nodes[2].Start();
         await nodes[2].ReadyAsync();
-        await Eventually.TrueAsync("group version 4", async () => await VersionAsync(nodes[2]) == GroupVersion.Newest);
+        await Eventually.TrueAsync("the new version", async () => await VersionAsync(nodes[2]) == GroupVersion.Newest);
         Assert.That(await nodes[2].AskAsync("INCR", "count"), Is.EqualTo(":3"));
     }
 }

@@ -78,7 +78,7 @@ spec:
                 matchLabels: {app: redis-raft}
       containers:
         - name: node
-          image: redis-on-raft:0.3.0
+          image: redis-on-raft:0.4.0
           imagePullPolicy: IfNotPresent
           args:
             - --bind

@@ -178,8 +178,8 @@ internal static class GroupVersion
     /// <summary>Members exchange digests of their state (<see cref="DigestView"/>).</summary>
     public const int Digests = 4;
 
-    /// <summary>The highest version that this release (0.3.0) supports.</summary>
-    public const int Newest = 4;
+    /// <summary>The highest version that this release (0.4.0) supports.</summary>
+    public const int Newest = 5;
 }
 
 /// <summary>
