@@ -26,11 +26,6 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     /// </summary>
     public int AppliedVersion => context.Version;
 
-    /// <summary>Whether a member is known not to support the newest version. Thread-safe.</summary>
-    public bool IsHeldBack =>
-        Version < GroupVersion.Newest
-            && mesh.Links.Any(static link => link.Version is >= GroupVersion.Oldest and < GroupVersion.Newest);
-
     /// <summary>Proposes an increase if all members support one. Thread-safe.</summary>
     public void ProposeIfDue()
     {

@@ -126,9 +126,6 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
     public bool ForwardsRequests => _options.Raft.FollowerProxy && GroupVersion >= Engine.GroupVersion.ProposalIds;
 
-    /// <summary>Whether a member is known not to support the newest group version.</summary>
-    public bool HasOlderMember => _upgrade.IsHeldBack;
-
     public PeerMesh Mesh { get; }
 
     public NodeClient NodeClient { get; }

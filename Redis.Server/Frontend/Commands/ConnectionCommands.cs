@@ -98,31 +98,25 @@ internal static class ConnectionCommands
     }
 
     /// <summary>
-    /// Applies SELECT on arrival, so that the requests pipelined after it use the new database. Returns an error reply,
-    /// or null.
+    /// Applies SELECT on arrival, so that the requests pipelined after it use the new database. The handler reports an
+    /// invalid number when the command runs.
     /// </summary>
-    private static byte[]? SelectOnArrival(ClientConnection client, CommandArgs args)
+    private static void SelectOnArrival(ClientConnection client, CommandArgs args)
     {
-        if (!Numbers.TryParseInteger(args[1], out long number) || !IsDatabase(client, number)
-            || (number > 0 && client.Services.Topology is not null))
+        if (Numbers.TryParseInteger(args[1], out long number) && IsDatabase(client, number)
+            && (number == 0 || client.Services.Topology is null))
         {
-            return null; // the handler reports the error when the command runs
+            client.NextDatabase = (int)number;
         }
-
-        // A member of an older release may know only database 0.
-        if (number > 0 && client.Services.Host.HasOlderMember)
-            return [(byte)'-', .. Errors.OnlyFirstDatabase, (byte)'\r', (byte)'\n'];
-
-        client.NextDatabase = (int)number;
-        return null;
     }
 
     /// <summary>
-    /// Whether a database exists. A database beyond the configured count exists if it holds keys, which replication
-    /// from an upstream Redis can cause.
+    /// Whether a database exists, by this node's count or the leader's. A database beyond both exists if it holds keys,
+    /// which replication from an upstream Redis can cause.
     /// </summary>
     private static bool IsDatabase(ClientConnection client, long number) => number >= 0
-        && (number < client.Services.Options.Data.Databases || client.Services.Databases.HasKeysIn(number));
+        && (number < client.Services.Options.Data.Databases || client.Services.Databases.HasKeysIn(number)
+            || (client.Services.Host.IsFollower && number < client.Services.Context.Options.Databases));
 
     private static void Auth(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -68,9 +68,9 @@ internal sealed class LocalCommand : Command
 
     /// <summary>
     /// Runs as soon as the command arrives, for a command that changes how the requests pipelined after it are treated.
-    /// Returns an error reply, or null. <see cref="Run"/> is still called later, in request order.
+    /// <see cref="Run"/> is still called later, in request order.
     /// </summary>
-    public Func<ClientConnection, CommandArgs, byte[]?>? OnArrival { get; init; }
+    public Action<ClientConnection, CommandArgs>? OnArrival { get; init; }
 
     /// <summary>
     /// Produces the reply on the network thread, so that the command works while the apply thread is busy. Used only if

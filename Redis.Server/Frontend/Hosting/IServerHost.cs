@@ -47,9 +47,6 @@ internal interface IServerHost : IRequestHost
     /// <summary>The <see cref="GroupVersion"/> as of the last applied entry.</summary>
     int AppliedGroupVersion { get; }
 
-    /// <summary>Whether a member of an earlier release keeps the group version from rising.</summary>
-    bool HasOlderMember { get; }
-
     /// <summary>The Raft connections to the other members.</summary>
     PeerMesh Mesh { get; }
 

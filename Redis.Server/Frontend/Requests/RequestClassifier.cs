@@ -102,12 +102,9 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
     /// </summary>
     private void Classify(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
-        if (command is LocalCommand local && local.OnArrival?.Invoke(client, args) is { } refusal)
+        if (command is LocalCommand || IsIgnored(command))
         {
-            Gate.Refuse(client, command, refusal);
-        }
-        else if (command is LocalCommand || IsIgnored(command))
-        {
+            (command as LocalCommand)?.OnArrival?.Invoke(client, args);
             pipeline.Stage(RequestKind.Local, command, frame);
             if (command is not LocalCommand { AllowsPipelining: true })
                 pipeline.DrainAfterThis();
