@@ -46,8 +46,6 @@ jobs:
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
       - run: dotnet test -c Release
-        env:
-          CI: "false" # these machines have no redis-server 7.0, so comparisons with it are skipped
 
   packages:
     runs-on: ubuntu-24.04
@@ -107,7 +105,7 @@ jobs:
 
   release:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [gate, packages, publish, start]
+    needs: [gate, test, packages, publish, start]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -45,6 +45,8 @@ internal sealed class BlockingDifferentialTests(int runs)
     [Test]
     public void Waiting_clients_are_served_as_by_Redis()
     {
+        // Connect before the property: FsCheck would report a skip inside it as a counterexample.
+        using OracleConnection control = OracleServer.Connect(2);
         Gen<(int Client, Request Request)[]> scripts = Gen.Choose(1, 30).SelectMany(length =>
             Gen.ArrayOf(Gen.Choose(0, Clients - 1)
                 .SelectMany(client => Requests, (client, request) => (client, request)), length));
@@ -52,7 +54,7 @@ internal sealed class BlockingDifferentialTests(int runs)
         string? difference = null;
         Property property = Prop.ForAll(arbitrary, script =>
         {
-            string? found = FindDifference(script);
+            string? found = FindDifference(control, script);
             difference = found ?? difference;
             return found == null;
         });
@@ -66,12 +68,11 @@ internal sealed class BlockingDifferentialTests(int runs)
         }
     }
 
-    private static string? FindDifference((int Client, Request Request)[] script)
+    private static string? FindDifference(OracleConnection control, (int Client, Request Request)[] script)
     {
         using LocalExecutor local = new() { Version = GroupVersion.Oldest }; // which waits as Redis 7.0 does
         using LateReplies late = new();
         local.Waiting.Replies = late;
-        using OracleConnection control = OracleServer.Connect(2);
         // A busy server may not have noticed yet that the previous script's blocked clients have disconnected.
         control.Run([new Request("CLIENT", "KILL", "TYPE", "normal"), new Request("FLUSHALL")]);
         OracleConnection[] oracle = [.. Enumerable.Range(0, Clients).Select(_ => OracleServer.Connect(2))];

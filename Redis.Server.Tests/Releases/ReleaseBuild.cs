@@ -22,8 +22,12 @@ internal static class ReleaseBuild
         string program = Path.Combine(directory, "Redis.Server", "bin", "Release", "net10.0", "Redis.Server");
         if (File.Exists(program))
             return program;
-        if (!Directory.Exists(SourceTree.PathOf(".git")) && !File.Exists(SourceTree.PathOf(".git")))
-            Assert.Ignore("The sources are no git repository: there is no earlier release to build.");
+        if (InstalledProgram.Find("git") is not { } git
+            || (await InstalledProgram.RunAsync(git, "-C", SourceTree.Root, "cat-file", "-e", commit)).Code != 0)
+        {
+            Assert.Ignore($"The history lacks commit {commit}, so that release cannot be built.");
+        }
+
         Directory.CreateDirectory(directory);
         string archive = Path.Combine(directory, "sources.tar");
         await RunAsync(SourceTree.Root, "git", "archive", "--output", archive, commit);

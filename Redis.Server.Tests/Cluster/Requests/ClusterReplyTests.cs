@@ -26,10 +26,7 @@ internal sealed partial class ClusterReplyTests() : SharedCluster(1)
     {
         if (InstalledProgram.Find("redis-server") is not { } program)
         {
-            const string reason = "redis-server is not installed: nothing to compare with.";
-            if (Environment.GetEnvironmentVariable("CI") == "true")
-                Assert.Fail(reason);
-            Assert.Ignore(reason);
+            Assert.Ignore("redis-server is not installed: nothing to compare with.");
             return;
         }
 

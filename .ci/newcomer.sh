@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Runs README's two commands as a newcomer does: in a copy of the sources without their history, not as root, without
+# CI's variables, and with only dotnet on the PATH.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+home=$(mktemp -d)
+trap 'rm -rf "$home"' EXIT
+mkdir -p "$home/bin" "$home/sources" "$home/tmp" "$home/.nuget"
+tar -c --exclude=.git --exclude=artifacts --exclude=bin --exclude=obj . | tar -x -C "$home/sources"
+ln -s "$(readlink -f "$(command -v dotnet)")" "$home/bin/dotnet"
+# The machine's package sources stay in effect.
+if [ -d "$HOME/.nuget/NuGet" ]; then cp -RL "$HOME/.nuget/NuGet" "$home/.nuget"; fi
+
+newcomer=(env -u CI -u REDIS8_SERVER -u REDIS_RAFT_SERVER -u NODE_PATH -u PYTHONPATH -u NUGET_PACKAGES
+    HOME="$home" TMPDIR="$home/tmp" PATH="$home/bin")
+if [ "$(id -u)" = 0 ]; then
+    chown -R nobody "$home"
+    newcomer=(setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups "${newcomer[@]}")
+fi
+
+cd "$home/sources"
+"${newcomer[@]}" dotnet test -c Release
+
+ask() { # port command; prints the first line of the reply
+    (exec 3<>"/dev/tcp/127.0.0.1/$1" && printf '%s\r\n' "$2" >&3 && timeout 15 head -n 1 <&3 | tr -d '\r') 2>/dev/null
+}
+
+timeout 180 "${newcomer[@]}" dotnet run -c Release --project Redis.Server -- local-cluster &
+cluster=$!
+until [ "$(ask 5001 'SET greeting hello') $(ask 5002 'STRLEN greeting')" = "+OK :5" ]; do
+    kill -0 "$cluster" 2>/dev/null || { echo "README's cluster did not serve."; exit 1; }
+    sleep 0.5
+done
+kill "$cluster"
+wait "$cluster" || true
+"${newcomer[@]}" dotnet build-server shutdown >/dev/null || true
