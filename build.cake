@@ -250,7 +250,7 @@ Task("ApiCompatibility")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    var commit = Argument("release", "238df452");
+    var commit = Argument("release", "b567e63b");
     var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");
@@ -456,7 +456,7 @@ Task("FormatCheck")
     .Does(() => DotNetFormat(solution, new DotNetFormatSettings { VerifyNoChanges = true }));
 
 Task("Ci")
-    .Description("Runs the checks that every change must pass: FormatCheck, Test, ApiCompatibility, PublishCheck. .ci/run runs them on a fresh machine.")
+    .Description("Runs FormatCheck, Test, ApiCompatibility and PublishCheck with the programs that are installed.")
     .IsDependentOn("FormatCheck")
     .IsDependentOn("Test")
     .IsDependentOn("ApiCompatibility")

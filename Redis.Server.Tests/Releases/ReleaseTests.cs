@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Releases;
 
 /// <summary>
 /// The data that three nodes of a release had stored when they were killed opens intact in this build. make.sh created
-/// the archives.
+/// the archives up to 0.2.0.
 /// </summary>
 [TestFixture]
 internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command", "yes")
@@ -57,9 +57,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
     [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
     public async Task DataOfAReleasedVersion_OpensWhole(string commit, string digest, bool hasMore)
     {
-        string archive = Path.Combine(AppContext.BaseDirectory, "Releases", $"{commit}.tar.gz");
-        await using (GZipStream content = new(File.OpenRead(archive), CompressionMode.Decompress))
-            await TarFile.ExtractToDirectoryAsync(content, Cluster.Root, overwriteFiles: false);
+        await UnpackAsync(commit);
         for (int i = 0; i < 3; i++)
             Cluster.Open($"{i + 1}", FirstPort + i);
 
@@ -73,5 +71,37 @@ internal sealed class ReleaseTests() : FreshCluster(0, "--enable-debug-command",
         using TestClient client = await (await Cluster.LeaderAsync()).ConnectAsync();
         foreach ((string command, string reply) in hasMore ? [.. Reads, .. LaterReads] : Reads)
             Assert.That(await client.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
+    }
+
+    /// <summary>
+    /// These nodes were upgraded from 0.2.0 to 0.3.0. Their log has a transaction with WATCH, a token, and a script
+    /// that stores random choices, iteration order and MEMORY USAGE.
+    /// </summary>
+    [Test]
+    public async Task TheLogOfRelease030_ReplaysToTheSameResults()
+    {
+        await UnpackAsync("b567e63b");
+        for (int id = 1; id <= 3; id++)
+        {
+            Cluster.Place($"d{id}", 7410 + id)
+                .Start("--dbfilename", "r.rdb", "--raft.log-filename", "l.db", "--once-retention", "1000000000");
+        }
+
+        await Task.WhenAll(Cluster.Nodes.Select(node => node.ReadyAsync()));
+        Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo("+e7b99dfc9cb8802b3e7b0bd188c2cdb5147a4d9e"));
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            Assert.That(await node.AskAsync("GET", "v4:random"), Is.EqualTo("$627990m595namedatam559bigz842"));
+            Assert.That(await node.AskAsync("RAFT.ONCE", "four", "INCR", "v4:visits"), Is.EqualTo(":1"));
+            Assert.That(await node.AskAsync("RAFT.ONCE", "later", "INCR", "v4:visits"), Is.EqualTo(":2"));
+            Assert.That(await node.AskAsync("AUTH", "v4", "four"), Is.EqualTo("+OK"));
+        }
+    }
+
+    private async Task UnpackAsync(string commit)
+    {
+        string archive = Path.Combine(AppContext.BaseDirectory, "Releases", $"{commit}.tar.gz");
+        await using GZipStream content = new(File.OpenRead(archive), CompressionMode.Decompress);
+        await TarFile.ExtractToDirectoryAsync(content, Cluster.Root, overwriteFiles: false);
     }
 }

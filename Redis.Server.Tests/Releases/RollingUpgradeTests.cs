@@ -4,12 +4,13 @@ using Redis.Server.Engine;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// A cluster of release 0.2.0 is upgraded under load. With either release as the leader, the requests whose entries
-/// differ in group version 4 work at every node, and all nodes keep the same data.
+/// A cluster of 0.2.0 or 0.3.0 is upgraded under load. With either release as the leader, the requests whose entries
+/// differ between group versions work at every node, and all nodes keep the same data.
 /// </summary>
 [Category("Long")]
-[TestFixture]
-internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
+[TestFixture("238df452", 3)]
+[TestFixture("b567e63b", 4)]
+internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;
 
@@ -17,17 +18,24 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
     public async Task NodesAreUpgradedOneByOne_AndBack_UnderLoad()
     {
         TestNode[] nodes = [.. Cluster.Nodes];
-        await Eventually.TrueAsync("group version 3",
-            async () => await VersionAsync(nodes[2]) == GroupVersion.ProposalIds);
+        await Eventually.TrueAsync("the old version", async () => await VersionAsync(nodes[2]) == version);
         Assert.That(await nodes[0].AskAsync("ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all", "-flushall"),
             Is.EqualTo("+OK"));
         await using WriteLoad load = new(Cluster, writers: 2);
+        await using ApplicationLoad application = new(Cluster);
         await load.ProgressAsync(100);
+        await application.ProgressAsync();
 
         await ReplaceAsync(load, nodes[1], program: null);
-        await UseEveryNodeAsync(load, leader: nodes[0]);
-        await UseEveryNodeAsync(load, leader: nodes[1]);
-        Assert.That(await VersionAsync(nodes[1]), Is.EqualTo(GroupVersion.ProposalIds));
+        foreach (TestNode leader in nodes[..2])
+        {
+            await UseEveryNodeAsync(load, leader);
+            await application.ProgressAsync();
+            await RunGeneratedCommandsAsync(upgraded: nodes[1], earlier: nodes[2]);
+            await AssertEqualAsync(load);
+        }
+
+        Assert.That(await VersionAsync(nodes[1]), Is.EqualTo(version));
 
         // The earlier release starts from a snapshot of this one.
         Assert.That(await nodes[1].AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
@@ -35,7 +43,10 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
         await AssertEqualAsync(load);
 
         foreach (TestNode node in nodes)
+        {
             await ReplaceAsync(load, node, program: null);
+            await application.ProgressAsync();
+        }
 
         foreach (TestNode node in nodes)
             await Eventually.TrueAsync("the new version", async () => await VersionAsync(node) == GroupVersion.Newest);
@@ -43,6 +54,25 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
         await UseEveryNodeAsync(load, leader: nodes[0]);
         Assert.That(await nodes[2].AskAsync("RAFT.ONCE", "token 1", "INCR", "once 1"), Is.EqualTo(":1"),
             "an answer that was stored before the upgrade");
+        await application.ProgressAsync();
+        Assert.That(await nodes[0].AskAsync("EXISTS", "count"), Is.EqualTo(":0"), "no script ran in database 0");
+    }
+
+    /// <summary>An upgraded node may refuse only what a node of the earlier release refuses too.</summary>
+    private async Task RunGeneratedCommandsAsync(TestNode upgraded, TestNode earlier)
+    {
+        using TestClient client = await upgraded.ConnectAsync(), reference = await earlier.ConnectAsync();
+        Assert.That(await client.AskAsync("SELECT", "9"), Is.EqualTo("+OK"));
+        Assert.That(await reference.AskAsync("SELECT", "9"), Is.EqualTo("+OK"));
+        CommandTable table = new(Node.Commands);
+        // Left out are commands that would wait, or touch the databases of the load.
+        foreach (Request request in GeneratedCommands.Sequence(1000, (ulong)_round).Where(request =>
+            request.Name is not ("flushall" or "swapdb" or "select")
+            && table.Find(request.Args[0])?.Has(CommandFlags.Blocking) != true))
+        {
+            if (await client.PipelineAsync([request]) is [{ Kind: '-' } refusal])
+                Assert.That((await reference.PipelineAsync([request]))[0].Kind, Is.EqualTo('-'), $"{request}: {refusal}");
+        }
     }
 
     private async Task UseEveryNodeAsync(WriteLoad load, TestNode leader)
@@ -72,8 +102,15 @@ internal sealed class UpgradeFrom020Tests() : RollingUpgrade("238df452")
         Assert.That(await client.AskAsync("WATCH", $"watched {round}"), Is.EqualTo("+OK"));
         Assert.That(await other.AskAsync("INCR", $"watched {round}"), Is.EqualTo(":1"));
         Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Is.EqualTo("(nil)"));
-        Assert.That(await client.AskAsync("WATCH", $"watched {round}"), Is.EqualTo("+OK"));
-        Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Is.EqualTo("[:2]"));
+        // As in 0.2.0, a group of version 3 aborts the transaction if a script runs at the same time.
+        bool isExact = await VersionAsync(node) >= GroupVersion.ReplicatedWatches;
+        string result = await Eventually.GetAsync("a transaction to run", async () =>
+        {
+            Assert.That(await client.AskAsync("WATCH", $"watched {round}"), Is.EqualTo("+OK"));
+            Reply reply = (await client.PipelineAsync(transaction))[^1];
+            return reply.IsNull && !isExact ? null : ReplyText.Of(reply);
+        });
+        Assert.That(result, Is.EqualTo("[:2]"));
 
         string[] once = ["RAFT.ONCE", $"token {round}", "INCR", $"once {round}"];
         Assert.That(new[] { await node.AskAsync(once), await other.AskAsync(once) }, Has.All.EqualTo(":1"));
