@@ -210,7 +210,8 @@ internal static class ConnectionCommands
         if (login > 0 && !TryAuthenticate(client, args[0], args[login], args[login + 1], reply))
             return;
 
-        if (!client.Session.IsAuthenticated && !client.Services.Users.AllowsAnonymous)
+        if (!client.Session.IsAuthenticated && !client.Services.Users.AllowsAnonymous
+            && client.Session.ModulePort?.IsPublic("hello") != true)
         {
             reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
             return;

@@ -44,6 +44,9 @@ internal interface IModulePort
     /// </summary>
     Channels Channels { get; }
 
+    /// <summary>Whether the command with this full name needs neither a login nor a permission.</summary>
+    bool IsPublic(string command);
+
     /// <summary>Selects and extends the INFO sections that follow "server".</summary>
     IEnumerable<InfoSection> InfoSections(IEnumerable<InfoSection> standard);
 

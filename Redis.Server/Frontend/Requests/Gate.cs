@@ -166,8 +166,9 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     private bool Check(Command command, CommandArgs args, StagedToken token)
     {
         client.Session.LastCommand = command.FullName;
-        bool needsAuth = NeedsAuth(client, command);
-        AclDenial denial = needsAuth ? default : _access.Check(command, args);
+        bool isPublic = client.Session.ModulePort?.IsPublic(command.FullName) == true;
+        bool needsAuth = !isPublic && NeedsAuth(client, command);
+        AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
         bool needsCurrentState =
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.ReplicatesUsers)
             || (!needsAuth && MayLackMemory(command));

@@ -19,4 +19,10 @@ internal sealed class SentinelOptions(OptionTable table)
 
     /// <summary>The master name reported to Sentinel clients; if empty, any name is accepted.</summary>
     public string Name => _name.Value;
+
+    private readonly YesNoOption _anonymous = table.Add(new YesNoOption(
+        "sentinel-anonymous", false, OptionFlags.Immutable | OptionFlags.NotInRedis,
+        "Let clients of sentinel-port find the leader without a password. The data still needs one."));
+
+    public bool AllowsAnonymous => _anonymous.Value;
 }

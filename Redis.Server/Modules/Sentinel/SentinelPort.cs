@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Sentinel;
 /// The listener on sentinel-port. On this port the node behaves as a Redis Sentinel, so that clients can find the
 /// leader, and serves no data.
 /// </summary>
-internal sealed class SentinelPort(int port, CommandTable commands, SentinelView view) : IModulePort
+internal sealed class SentinelPort(SentinelOptions options, CommandTable commands, SentinelView view) : IModulePort
 {
     // The commands of a Redis Sentinel.
     private static readonly string[] CommandNames =
@@ -16,13 +16,23 @@ internal sealed class SentinelPort(int port, CommandTable commands, SentinelView
         "role", "sentinel", "subscribe", "unsubscribe",
     ];
 
-    public int Number => port;
+    // What libraries send to find the leader. None of it reveals or changes users or other clients.
+    private static readonly string[] DiscoveryCommands =
+    [
+        "client|getname", "client|id", "client|setinfo", "client|setname", "hello", "info", "ping", "psubscribe",
+        "punsubscribe", "role", "subscribe", "unsubscribe",
+    ];
+
+    public int Number => options.Port;
 
     public string Mode => "sentinel";
 
     public CommandTable Commands { get; } = new(commands.Commands.Where(one => CommandNames.Contains(one.Name)));
 
     public Channels Channels => view.Channels;
+
+    public bool IsPublic(string command) => options.AllowsAnonymous
+        && (DiscoveryCommands.Contains(command) || command.StartsWith("sentinel|", StringComparison.Ordinal));
 
     public IEnumerable<InfoSection> InfoSections(IEnumerable<InfoSection> standard) =>
         [.. standard.Where(section => section.Name is "clients" or "stats" or "cpu"), new("sentinel", true, WriteInfo)];

@@ -20,7 +20,7 @@ internal sealed class SentinelService : IModuleService
         _hasPort = services.Options.Sentinel.Port > 0;
         if (_hasPort)
         {
-            services.Hooks.Ports.Add(new SentinelPort(services.Options.Sentinel.Port, services.Commands, _view));
+            services.Hooks.Ports.Add(new SentinelPort(services.Options.Sentinel, services.Commands, _view));
             services.Hooks.Moved = OnMoved;
         }
     }
