@@ -26,7 +26,8 @@ internal static class ReplicationInfo
         else
             services.ExternalReplication?.WriteUpstreamInfo(text);
 
-        ReplicaStatus[] replicas = [.. Followers(status, offsets), .. services.ExternalReplication?.Replicas ?? []];
+        ReplicaStatus[] replicas =
+            [.. Followers(services, status, offsets), .. services.ExternalReplication?.Replicas ?? []];
         InfoText.Fields(text, ("connected_slaves", replicas.Length));
         foreach ((int i, (string host, int port, string state, long offset, long lag)) in replicas.Index())
             InfoText.Fields(text, ($"slave{i}", $"ip={host},port={port},state={state},offset={offset},lag={lag}"));
@@ -61,7 +62,7 @@ internal static class ReplicationInfo
 
         ReplicaStatus[] replicas =
         [
-            .. Followers(status, offsets),
+            .. Followers(services, status, offsets),
             .. services.ExternalReplication?.Replicas.Where(replica => replica.State == Online) ?? [],
         ];
         reply.ArrayHeader(3);
@@ -127,10 +128,15 @@ internal static class ReplicationInfo
     private static (string Host, int Port) LeaderOf(RaftStatus? status) =>
         status?.Configuration.Find(status.Leader) is { } leader ? HostPort.Parse(leader.Address) : ("", 0);
 
-    private static IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets)
+    /// <summary>The members that answer. Libraries pass their number to WAIT, so a dead one must not count.</summary>
+    private static IEnumerable<ReplicaStatus> Followers(
+        ClientServices services, RaftStatus? status, ReplicationOffsets offsets)
     {
         foreach (PeerStatus peer in status?.Peers ?? [])
         {
+            if (!services.Host.Mesh.IsConnected(peer.Id) || peer.Silence > 2 * services.Options.Raft.ElectionTimeout)
+                continue;
+
             (string host, int port) = HostPort.Parse(peer.Address);
             yield return new ReplicaStatus(host, port, peer.SnapshotSize is null ? Online : "send_bulk",
                 offsets.IndexToOffset(peer.Match), (long)peer.Silence.TotalSeconds);

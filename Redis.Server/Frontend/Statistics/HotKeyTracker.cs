@@ -105,8 +105,13 @@ internal sealed class HotKeyTracker
         Field("net-bytes-all-commands-all-slots"u8, _all.Bytes);
         Field("collection-start-time-unix-ms"u8, _startedAt);
         Field("collection-duration-ms"u8, (long)duration.TotalMilliseconds);
-        Field("total-cpu-time-user-ms"u8, (long)(used.UserTime - _cpuAtStart.UserTime).TotalMilliseconds);
-        Field("total-cpu-time-sys-ms"u8, (long)(used.PrivilegedTime - _cpuAtStart.PrivilegedTime).TotalMilliseconds);
+        if (_topByTime is not null)
+        {
+            Field("total-cpu-time-user-ms"u8, (long)(used.UserTime - _cpuAtStart.UserTime).TotalMilliseconds);
+            Field("total-cpu-time-sys-ms"u8,
+                (long)(used.PrivilegedTime - _cpuAtStart.PrivilegedTime).TotalMilliseconds);
+        }
+
         if (_topByBytes is not null)
             Field("total-net-bytes"u8, _topByBytes.Total);
         if (_topByTime is not null)
