@@ -293,6 +293,8 @@ internal sealed class Node : INode
             {
                 state.Version = GroupVersion.Oldest;
                 state.SnapshotParts.Add(state.Replacement);
+                state.SnapshotParts.Add(GroupOptionState.Of(state));
+                state.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(GroupOptionState.Of(state).Apply);
                 foreach (ServerModule module in options.Modules)
                     module.AddState(state);
 

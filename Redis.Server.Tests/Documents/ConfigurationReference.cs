@@ -15,7 +15,8 @@ internal static class ConfigurationReference
 
         | column *when* | the option can be changed |
         |---|---|
-        | any time | at run time, with immediate effect |
+        | any time | at run time, with immediate effect on this node |
+        | any time, group | at run time at any node; [the group has one value](operations.md#change-options-at-run-time) |
         | start | in the file or on the command line only |
         | before init/join | until the node belongs to a cluster |
         | protected | at run time only if `enable-protected-configs` allows it |
@@ -96,6 +97,7 @@ internal static class ConfigurationReference
         option.Has(OptionFlags.Immutable) ? "start"
         : option.Has(OptionFlags.Protected) ? "protected"
         : option.Has(OptionFlags.FixedAfterInit) ? "before init/join"
+        : option.Has(OptionFlags.Group) ? "any time, group"
         : "any time";
 
     private static string Escape(string text) => text.Replace("|", "\\|", StringComparison.Ordinal);

@@ -46,6 +46,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             case "config":
                 node.Configure(step.Words[1], step.Words[2]);
                 break;
+            case "config-set":
+                node.Connect().Send($"CONFIG SET {step.Words[1]} {step.Words[2]}", "QUIT");
+                break;
             case "skew":
                 node.ClockSkew = Milliseconds(step.Words[1]);
                 break;

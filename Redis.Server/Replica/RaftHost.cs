@@ -23,6 +23,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     private readonly ClusterClock _time;
     private readonly WaiterReconciler _waiterReconciler;
     private readonly GroupUpgrade _upgrade;
+    private readonly GroupOptions _groupOptions;
     private int _wasRemoved;
 
     public RaftHost(
@@ -74,6 +75,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
             settings,
             SnapshotFormat);
         SharedOptions = new SharedOptions(options, context, Consensus);
+        _groupOptions = new GroupOptions(options.Table, context, Consensus, SharedOptions, Self, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh);
         NodeClient = new NodeClient(options, dial);
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options),
@@ -192,6 +194,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
     }
 
     public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => SharedOptions.Override(change);
+
+    public bool ShareOptions(IEnumerable<Option> changed, Action done) => _groupOptions.Share(changed, done);
 
     public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(ApplyLoop.AppliedIndex));
 
@@ -354,13 +358,17 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
             // or a newer group version.
             SharedOptions.ProposeIfChanged();
             _upgrade.ProposeIfDue();
+            if (_groupOptions.IsDue)
+                ApplyLoop.Post(_groupOptions.ProposeIfDue);
         }
     }
 
     private void ApplyOptions()
     {
         Membership.Options = MembershipHost.OptionsFrom(_options.Raft);
-        SharedOptions.ProposeIfChanged();
+        if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
+            SharedOptions.ProposeIfChanged(); // not while a replay of the log passes through earlier values
+
         ApplyLoop.ApplyDelay = _options.Raft.Failures.LogDelayApply;
         Replica.Scrubber.Interval = _options.Raft.ScrubInterval;
         Consensus.Step(server =>

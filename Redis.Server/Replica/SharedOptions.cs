@@ -29,23 +29,31 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
         if (consensus.State.Role != RaftRole.Leader)
             return;
 
-        DataOptions wanted = Wanted();
+        DataOptions wanted = WithOwnValues(_overrides) with { Databases = options.Data.Databases };
         if (wanted == (Volatile.Read(ref _proposed) ?? context.Options))
             return;
 
         Volatile.Write(ref _proposed, wanted);
-        byte[] payload = [EntryPayload.Options, .. DataOptionsCodec.Encode(wanted)];
-        if (!consensus.ProposeAsLeader(payload, _ => Forget(wanted)))
+        if (!consensus.ProposeAsLeader(EntryOf(wanted), _ => Forget(wanted)))
             Forget(wanted);
     }
 
+    /// <summary>
+    /// On any node: proposes its options, which must be those of the group (<see cref="GroupOptions"/>). Returns false,
+    /// without calling back, if no leader is known.
+    /// </summary>
+    public bool ProposeViaLeader(Action done) =>
+        consensus.ProposeViaLeader(EntryOf(WithOwnValues(context.Options)), _ => done());
+
+    private static byte[] EntryOf(DataOptions values) => [EntryPayload.Options, .. DataOptionsCodec.Encode(values)];
+
     private void Forget(DataOptions proposed) => Interlocked.CompareExchange(ref _proposed, null, proposed);
 
-    /// <summary>The values that this node is configured with.</summary>
-    private DataOptions Wanted()
+    /// <summary>Replaces the values that CONFIG SET can change with those of this node.</summary>
+    private DataOptions WithOwnValues(DataOptions values)
     {
         DataSection data = options.Data;
-        return _overrides with
+        return values with
         {
             ProtoMaxBulkLen = options.ProtoMaxBulkLength,
             ListMaxListpackSize = data.ListMaxListpackSize,
@@ -61,8 +69,7 @@ internal sealed class SharedOptions(ServerOptions options, CommandContext contex
             StreamNodeMaxEntries = data.StreamNodeMaxEntries,
             // The stream-idmp-* options are replicated only once all nodes support them.
             StreamIdmp = context.Version >= GroupVersion.Redis88Details
-                ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : _overrides.StreamIdmp,
-            Databases = data.Databases,
+                ? (data.StreamIdmpDuration, data.StreamIdmpMaxSize) : values.StreamIdmp,
             OnceRetention = data.OnceRetention,
         };
     }

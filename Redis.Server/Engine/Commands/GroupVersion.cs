@@ -142,6 +142,9 @@ internal static class GroupVersion
     /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
     public const int Reports = 3;
 
+    /// <summary>The options that decide what applications see have one value in the group.</summary>
+    public const int GroupOptions = 5;
+
     /// <summary>
     /// GEO and scripts compute and format floats without the C library (<see cref="PortableExponentials"/>), and every
     /// NaN has the same bits.

@@ -25,6 +25,9 @@ internal static class EntryPayload
     /// <summary>New values of the replicated options that affect data (<c>SharedOptions</c>).</summary>
     public const byte Options = 16;
 
+    /// <summary>A member's values of the options that hold for the whole group (<c>GroupOptionState</c>).</summary>
+    public const byte GroupOptions = 46;
+
     /// <summary>Wraps a payload with its caller's ACL rules (<see cref="CallerPayload"/>).</summary>
     public const byte OnBehalf = 17;
 

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>CONFIG, which reads and changes the options of this node only.</summary>
+/// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
 internal static class ConfigCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
@@ -10,20 +10,40 @@ internal static class ConfigCommands
     [
         new("config", -2, CommandFlags.None, AclCategories.None,
         [
-            new LocalCommand("get", -3, Admin, AclCategories.None, Get),
-            new LocalCommand("set", -4, Admin, AclCategories.None, Set),
+            new LocalCommand("get", -3, Admin, AclCategories.None,
+                static (client, args, reply) => Get(client, args, reply, mayWait: true))
+            { InTransaction = static (client, args, reply) => Get(client, args, reply, mayWait: false) },
+            new LocalCommand("set", -4, Admin, AclCategories.None,
+                static (client, args, reply) => Set(client, args, reply, mayWait: true))
+            { InTransaction = static (client, args, reply) => Set(client, args, reply, mayWait: false) },
             new LocalCommand("rewrite", 2, Admin, AclCategories.None, Rewrite),
             new LocalCommand("resetstat", 2, Admin, AclCategories.None, ResetStatistics),
             HelpSubcommand.Create("CONFIG"),
         ]),
     ];
 
-    private static void Get(ClientConnection client, CommandArgs args, RespWriter reply)
+    private static bool Get(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
     {
         List<string> patterns = [];
         for (int i = 2; i < args.Count; i++)
             patterns.Add(ByteText.Decode(args[i]));
 
+        // A follower may not have applied a CONFIG SET that another node has acknowledged.
+        (IServerHost host, OptionTable table) = (client.Services.Host, client.Services.Options.Table);
+        if (mayWait && host is { IsFollower: true, Admission.State: NodeState.Up }
+            && table.Get(patterns).Exists(found => table.Find(found.Name)!.Has(OptionFlags.Group))
+            && host.Consensus.ReadBarrier(
+                _ => host.ApplyLoop.Complete(client.Requests, later => WriteValues(client, patterns, later))))
+        {
+            return false;
+        }
+
+        WriteValues(client, patterns, reply);
+        return true;
+    }
+
+    private static void WriteValues(ClientConnection client, List<string> patterns, RespWriter reply)
+    {
         // Passwords are shown only to users who may run CONFIG SET.
         List<(string Name, string Value)> found = client.Services.Options.Table.Get(patterns,
             client.Services.Users.MaySetOptions(client.Session.User));
@@ -35,12 +55,12 @@ internal static class ConfigCommands
         }
     }
 
-    private static void Set(ClientConnection client, CommandArgs args, RespWriter reply)
+    private static bool Set(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
     {
         if (args.Count % 2 != 0)
         {
             reply.Error(Errors.Syntax);
-            return;
+            return true;
         }
 
         List<(string Name, string Value)> pairs = [];
@@ -49,9 +69,22 @@ internal static class ConfigCommands
 
         ServerOptions options = client.Services.Options;
         if (options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs)) is { } refusal)
+        {
             reply.Error(ByteText.Encode(refusal));
-        else
-            reply.Ok();
+            return true;
+        }
+
+        IServerHost host = client.Services.Host;
+        bool isProposed = host.ShareOptions(pairs.Select(pair => options.Table.Find(pair.Name)!), () =>
+        {
+            if (mayWait)
+                host.ApplyLoop.Complete(client.Requests, static later => later.Ok());
+        });
+        if (isProposed && mayWait)
+            return false;
+
+        reply.Ok();
+        return true;
     }
 
     private static void Rewrite(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -3,10 +3,10 @@ namespace Redis.Server.Frontend;
 /// <summary>The options for memory and script limits, keyspace notifications and encoding thresholds.</summary>
 internal sealed class DataSection(OptionTable table)
 {
-    private const OptionFlags None = OptionFlags.None;
+    private const OptionFlags Group = OptionFlags.Group;
 
     private readonly MemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MemoryOption(
-        "maxmemory", 0, 0, None,
+        "maxmemory", 0, 0, Group,
         "Memory for data; beyond it writes are refused. 0: no limit. In a container with a memory limit the default is about a third of that."));
 
     public long MaxMemory => _maxMemory.Value;
@@ -19,110 +19,110 @@ internal sealed class DataSection(OptionTable table)
     public int Databases => (int)_databases.Value;
 
     private readonly IntegerOption _onceRetention = table.Add(new IntegerOption(
-        "once-retention", 600, 1, 1_000_000_000, "s", None,
-        "How long a request with a token (RAFT.ONCE) may be sent again. The leader's value counts."));
+        "once-retention", 600, 1, 1_000_000_000, "s", Group,
+        "How long a request with a token (RAFT.ONCE) may be sent again."));
 
     /// <summary>How long a RAFT.ONCE request can be retried, in milliseconds.</summary>
     public long OnceRetention => _onceRetention.Value * 1000;
 
     private readonly KeyspaceEventsOption _notifyKeyspaceEvents = table.Add(new KeyspaceEventsOption(
-        "notify-keyspace-events", None, "Classes of keyspace notifications that are published."));
+        "notify-keyspace-events", Group, "Classes of keyspace notifications that are published."));
 
     public KeyspaceEventClasses NotifyKeyspaceEvents => _notifyKeyspaceEvents.Value;
 
     private readonly IntegerOption _busyReplyThreshold = table.Add(new IntegerOption(
-        "busy-reply-threshold", 5000, 0, long.MaxValue, "ms", None,
+        "busy-reply-threshold", 5000, 0, long.MaxValue, "ms", Group,
         "Run time of a script after which other clients get BUSY.")
     { Alias = "lua-time-limit" });
 
     public TimeSpan BusyReplyThreshold => TimeSpan.FromMilliseconds(Math.Min(_busyReplyThreshold.Value, int.MaxValue));
 
     private readonly IntegerOption _scriptMaxInstructions = table.Add(new IntegerOption(
-        "script-max-instructions", ScriptLimits.DefaultInstructions, 1_000_000, long.MaxValue, "", None,
-        "Number of Lua instructions after which a script is stopped, on all nodes. The leader's value counts."));
+        "script-max-instructions", ScriptLimits.DefaultInstructions, 1_000_000, long.MaxValue, "", Group,
+        "Number of Lua instructions after which a script is stopped, on all nodes."));
 
     public long ScriptMaxInstructions => _scriptMaxInstructions.Value;
 
     private readonly MemoryOption _scriptMaxMemory = table.Add(new MemoryOption(
-        "script-max-memory", ScriptLimits.DefaultMemory, 1 << 20, None,
-        "Memory that a script may use. The leader's value counts."));
+        "script-max-memory", ScriptLimits.DefaultMemory, 1 << 20, Group,
+        "Memory that a script may use."));
 
     public long ScriptMaxMemory => _scriptMaxMemory.Value;
 
     private readonly IntegerOption _hashMaxListpackEntries = table.Add(new IntegerOption(
-        "hash-max-listpack-entries", 512, 0, long.MaxValue, "fields", None,
+        "hash-max-listpack-entries", 512, 0, long.MaxValue, "fields", Group,
         "Hashes up to this size are kept compact.")
     { Alias = "hash-max-ziplist-entries" });
 
     public long HashMaxListpackEntries => _hashMaxListpackEntries.Value;
 
     private readonly MemoryOption _hashMaxListpackValue = table.Add(new MemoryOption(
-        "hash-max-listpack-value", 64, 0, None, "Longest field or value of a compact hash.")
+        "hash-max-listpack-value", 64, 0, Group, "Longest field or value of a compact hash.")
     { Alias = "hash-max-ziplist-value" });
 
     public long HashMaxListpackValue => _hashMaxListpackValue.Value;
 
     private readonly IntegerOption _listMaxListpackSize = table.Add(new IntegerOption(
-        "list-max-listpack-size", -2, int.MinValue, int.MaxValue, "", None,
+        "list-max-listpack-size", -2, int.MinValue, int.MaxValue, "", Group,
         "Size of a list node: elements, or -1 to -5 for 4 to 64 kb.")
     { Alias = "list-max-ziplist-size" });
 
     public int ListMaxListpackSize => (int)_listMaxListpackSize.Value;
 
     private readonly IntegerOption _setMaxIntsetEntries = table.Add(new IntegerOption(
-        "set-max-intset-entries", 512, 0, long.MaxValue, "members", None,
+        "set-max-intset-entries", 512, 0, long.MaxValue, "members", Group,
         "Sets of integers up to this size are kept compact."));
 
     public long SetMaxIntsetEntries => _setMaxIntsetEntries.Value;
 
     private readonly IntegerOption _setMaxListpackEntries = table.Add(new IntegerOption(
-        "set-max-listpack-entries", 128, 0, long.MaxValue, "members", None,
+        "set-max-listpack-entries", 128, 0, long.MaxValue, "members", Group,
         "Sets with non-integer members up to this size are kept compact."));
 
     public long SetMaxListpackEntries => _setMaxListpackEntries.Value;
 
     private readonly MemoryOption _setMaxListpackValue = table.Add(new MemoryOption(
-        "set-max-listpack-value", 64, 0, None, "Longest member of a compact set."));
+        "set-max-listpack-value", 64, 0, Group, "Longest member of a compact set."));
 
     public long SetMaxListpackValue => _setMaxListpackValue.Value;
 
     private readonly IntegerOption _zsetMaxListpackEntries = table.Add(new IntegerOption(
-        "zset-max-listpack-entries", 128, 0, long.MaxValue, "members", None,
+        "zset-max-listpack-entries", 128, 0, long.MaxValue, "members", Group,
         "Sorted sets up to this size are kept compact.")
     { Alias = "zset-max-ziplist-entries" });
 
     public long ZsetMaxListpackEntries => _zsetMaxListpackEntries.Value;
 
     private readonly MemoryOption _zsetMaxListpackValue = table.Add(new MemoryOption(
-        "zset-max-listpack-value", 64, 0, None, "Longest member of a compact sorted set.")
+        "zset-max-listpack-value", 64, 0, Group, "Longest member of a compact sorted set.")
     { Alias = "zset-max-ziplist-value" });
 
     public long ZsetMaxListpackValue => _zsetMaxListpackValue.Value;
 
     private readonly MemoryOption _hllSparseMaxBytes = table.Add(new MemoryOption(
-        "hll-sparse-max-bytes", 3000, 0, None, "Size up to which a HyperLogLog is kept sparse."));
+        "hll-sparse-max-bytes", 3000, 0, Group, "Size up to which a HyperLogLog is kept sparse."));
 
     public long HllSparseMaxBytes => _hllSparseMaxBytes.Value;
 
     private readonly MemoryOption _streamNodeMaxBytes = table.Add(new MemoryOption(
-        "stream-node-max-bytes", 4096, 0, None, "Maximum size of a node of a stream."));
+        "stream-node-max-bytes", 4096, 0, Group, "Maximum size of a node of a stream."));
 
     public long StreamNodeMaxBytes => _streamNodeMaxBytes.Value;
 
     private readonly IntegerOption _streamNodeMaxEntries = table.Add(new IntegerOption(
-        "stream-node-max-entries", 100, 0, long.MaxValue, "entries", None,
+        "stream-node-max-entries", 100, 0, long.MaxValue, "entries", Group,
         "Maximum number of entries in a node of a stream."));
 
     public long StreamNodeMaxEntries => _streamNodeMaxEntries.Value;
 
     private readonly IntegerOption _streamIdmpDuration = table.Add(new IntegerOption(
-        "stream-idmp-duration", StreamProducers.DefaultDuration, 1, StreamProducers.MaxDuration, "s", None,
+        "stream-idmp-duration", StreamProducers.DefaultDuration, 1, StreamProducers.MaxDuration, "s", Group,
         "How long a new stream remembers the ids of XADD IDMP."));
 
     public long StreamIdmpDuration => _streamIdmpDuration.Value;
 
     private readonly IntegerOption _streamIdmpMaxSize = table.Add(new IntegerOption(
-        "stream-idmp-maxsize", StreamProducers.DefaultMaxSize, 1, StreamProducers.MaxSizeLimit, "ids", None,
+        "stream-idmp-maxsize", StreamProducers.DefaultMaxSize, 1, StreamProducers.MaxSizeLimit, "ids", Group,
         "How many ids of XADD IDMP a new stream remembers for each producer."));
 
     public long StreamIdmpMaxSize => _streamIdmpMaxSize.Value;

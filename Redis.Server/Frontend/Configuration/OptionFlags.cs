@@ -38,4 +38,7 @@ internal enum OptionFlags
     /// The option names a file whose content may change, so CONFIG SET applies even an unchanged value.
     /// </summary>
     Volatile = 256,
+
+    /// <summary>The option decides what applications see, so all members of a group use one value.</summary>
+    Group = 1024,
 }

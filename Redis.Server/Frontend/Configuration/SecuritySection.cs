@@ -20,7 +20,7 @@ internal sealed class SecuritySection(OptionTable table)
     public long AclLogMaxLength => _aclLogMaxLength.Value;
 
     private readonly ChoiceOption _aclPubSubDefault = table.Add(new ChoiceOption(
-        "acl-pubsub-default", "resetchannels", ["allchannels", "resetchannels"], OptionFlags.None,
+        "acl-pubsub-default", "resetchannels", ["allchannels", "resetchannels"], OptionFlags.Group,
         "Channels a new user may use."));
 
     public bool NewUsersSeeAllChannels => _aclPubSubDefault.Value == "allchannels";

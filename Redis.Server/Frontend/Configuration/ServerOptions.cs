@@ -127,23 +127,25 @@ internal sealed class ServerOptions(OptionTable table)
     public int MaxClients => (int)Math.Min(_maxClients.Value, int.MaxValue);
 
     private readonly IntegerOption _timeout = table.Add(new IntegerOption(
-        "timeout", 0, 0, int.MaxValue, "s", None, "Idle time after which a client is disconnected; 0: never."));
+        "timeout", 0, 0, int.MaxValue, "s", OptionFlags.Group,
+        "Idle time after which a client is disconnected; 0: never."));
 
     /// <summary>The idle time after which a client is disconnected; zero disables the timeout.</summary>
     public TimeSpan ClientTimeout => TimeSpan.FromSeconds(_timeout.Value);
 
     private readonly MemoryOption _protoMaxBulkLength = table.Add(new MemoryOption(
-        "proto-max-bulk-len", 512L << 20, 1 << 20, None, "Longest string in a request."));
+        "proto-max-bulk-len", 512L << 20, 1 << 20, OptionFlags.Group, "Longest string in a request."));
 
     public long ProtoMaxBulkLength => _protoMaxBulkLength.Value;
 
     private readonly MemoryOption _clientQueryBufferLimit = table.Add(new MemoryOption(
-        "client-query-buffer-limit", 1L << 30, 1 << 20, None, "Maximum size of a request that is still incomplete."));
+        "client-query-buffer-limit", 1L << 30, 1 << 20, OptionFlags.Group,
+        "Maximum size of a request that is still incomplete."));
 
     public long ClientQueryBufferLimit => _clientQueryBufferLimit.Value;
 
     private readonly OutputBufferLimitsOption _outputBufferLimits = table.Add(new OutputBufferLimitsOption(
-        "client-output-buffer-limit", None, "Size of unread replies at which a client is disconnected."));
+        "client-output-buffer-limit", OptionFlags.Group, "Size of unread replies at which a client is disconnected."));
 
     public OutputBufferLimits OutputBufferLimits => _outputBufferLimits.Value;
 

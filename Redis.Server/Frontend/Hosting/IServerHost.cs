@@ -114,6 +114,12 @@ internal interface IServerHost : IRequestHost
     /// </summary>
     void OverrideDataOptions(Func<DataOptions, DataOptions> change);
 
+    /// <summary>
+    /// Replicates the group-wide options among those that CONFIG SET has set. Returns true if a proposal is under way,
+    /// whose end calls <paramref name="done"/>. Apply thread only.
+    /// </summary>
+    bool ShareOptions(IEnumerable<Option> changed, Action done);
+
     /// <summary>Saves the state to an in-memory snapshot and loads it again. Apply thread only.</summary>
     void ReloadData();
 }

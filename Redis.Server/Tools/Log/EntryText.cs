@@ -50,7 +50,7 @@ internal sealed class EntryText(string command, byte[] text)
     {
         EntryPayload.Tick => "(clock tick)",
         EntryPayload.Unblock or EntryPayload.SessionEnded => "(blocked clients)",
-        EntryPayload.Options => "(options)",
+        EntryPayload.Options or EntryPayload.GroupOptions => "(options)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
         EntryPayload.Version => "(group version)",
         EntryPayload.Source => "(replication from a Redis)",

@@ -1,0 +1,166 @@
+using NUnit.Framework;
+using Redis.Server.Engine;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Options that decide an application's results have one value in a group.</summary>
+internal sealed class GroupOptionTests
+{
+    private const string LongScript = "EVAL \"redis.call('SET', 'k', 1) for i = 1, 1500000 do end return 1\" 0";
+
+    [Test]
+    public void KeyspaceEventsSetAtOneNode_ReachASubscriberAtAnother([Values] bool isInTransaction)
+    {
+        const string set = "CONFIG SET notify-keyspace-events E$";
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient subscriber = cluster[3].Connect();
+        subscriber.Call("SUBSCRIBE __keyevent@0__:set");
+
+        cluster[2].Connect().Pipeline(isInTransaction ? ["MULTI", set, "EXEC", "SET k v"] : [set, "SET k v"]);
+
+        Assert.That(subscriber.Read(), Is.EqualTo("[message, __keyevent@0__:set, k]"));
+    }
+
+    [Test]
+    public void AThresholdSetAtAFollower_AppliesToTheNextWrite_WhileTheLeaderLags()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[1].StallApply();
+
+        Assert.That(
+            cluster[2].Connect().Pipeline("CONFIG SET hash-max-ziplist-entries 0", "HSET h f v", "OBJECT ENCODING h"),
+            Is.EqualTo(["OK", "1", "hashtable"]));
+    }
+
+    [Test]
+    public void AValue_IsReadAtOnceAtALaggingNode_AndOtherOptionsStayLocal()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(100));
+
+        Assert.That(cluster[2].Call("CONFIG SET maxmemory 1 slowlog-max-len 5"), Is.EqualTo("OK"));
+        Assert.That(cluster[3].Call("CONFIG GET maxmemory slowlog-max-len"),
+            Is.EqualTo("[maxmemory, 1, slowlog-max-len, 128]"));
+    }
+
+    [Test]
+    public void AValue_SurvivesRestarts_AndReachesANewMember([Values] bool isCompacted)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[2].Call("CONFIG SET timeout 70");
+        cluster.RunFor(500);
+        foreach (SimulatedNode node in cluster.Nodes.Where(_ => isCompacted))
+            node.Compact();
+
+        RestartAll(cluster, "");
+        SimulatedNode added = cluster.AddNode();
+        added.Options = "--timeout 80";
+        added.Start();
+        cluster.RunUntil(() => added.Voters == 4);
+
+        AssertTimeout(cluster, 70);
+    }
+
+    [TestCase("--timeout 90", 90)]
+    [TestCase("", 0)]
+    public void AChangedConfiguration_ReplacesTheValue(string options, int expected)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        RestartAll(cluster, "--timeout 60");
+        cluster[2].Call("CONFIG SET timeout 70");
+        AssertTimeout(cluster, 70);
+
+        RestartAll(cluster, options);
+
+        AssertTimeout(cluster, expected);
+    }
+
+    [Test]
+    public void AFileRewrittenAtOneNode_KeepsTheValue()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[2].Call("CONFIG SET timeout 70");
+        cluster[2].Options = "--timeout 70";
+        cluster[2].Restart();
+
+        AssertTimeout(cluster, 70);
+    }
+
+    [Test]
+    public void AValueSetWithoutAMajority_AppliesAtOnce_AndSpreadsLater()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster.Network.Partition(1);
+
+        Assert.That(cluster[1].Connect().Pipeline("CONFIG SET timeout 70", "CONFIG GET timeout"),
+            Is.EqualTo(["OK", "[timeout, 70]"]));
+        cluster.Network.Heal();
+        AssertTimeout(cluster, 70);
+    }
+
+    [Test]
+    public void ASingleNode_ForgetsAValueAtARestart_AndSharesItWithANewMember()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        cluster[1].Call("CONFIG SET timeout 70");
+        RestartAll(cluster, "");
+        AssertTimeout(cluster, 0);
+
+        cluster[1].Call("CONFIG SET timeout 70");
+        cluster.AddNode().Start();
+        cluster.RunUntil(() => cluster[2].Voters == 2);
+        AssertTimeout(cluster, 70);
+    }
+
+    [TestCase(1, "instructions")]
+    [TestCase(2, "^1$")]
+    public void TheLeadersScriptLimit_CountsAtAFollower(int limited, string reply)
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings());
+        cluster[limited].Options = "--script-max-instructions 1000000";
+        cluster.Form();
+
+        Assert.That(cluster[2].Call(LongScript), Does.Match(reply));
+    }
+
+    [Test]
+    public void AFollowerWithFewerDatabases_SelectsThoseOfTheLeader()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings());
+        cluster[2].Options = "--databases 1";
+        cluster.Form();
+
+        Assert.That(cluster[2].Connect().Pipeline("SELECT 5", "SET k v"), Has.All.EqualTo("OK"));
+        Assert.That(cluster[1].Connect().Pipeline("GET k", "SELECT 5", "GET k"), Is.EqualTo(["nil", "OK", "v"]));
+    }
+
+    [TestCase(new byte[] { 2 })]
+    [TestCase(new byte[] { 1, 9, 0, 0, 0 })]
+    public void ADamagedSnapshotField_IsRefused(byte[] field)
+    {
+        RdbExtras extras = new();
+        extras.Add("raft-group-options", field);
+
+        Assert.Throws<FormatException>(() => new GroupOptionState().Restore(extras));
+    }
+
+    private static void RestartAll(SimulatedCluster cluster, string options)
+    {
+        foreach (SimulatedNode node in cluster.Nodes)
+        {
+            node.Options = options;
+            node.Restart();
+            cluster.RunFor(3000);
+        }
+    }
+
+    private static void AssertTimeout(SimulatedCluster cluster, int expected)
+    {
+        cluster.RunFor(6000);
+        long last = cluster.Leader.LastIndex;
+        cluster.RunFor(300);
+        Assert.That(cluster.Nodes.Select(node => node.Call("CONFIG GET timeout")),
+            Has.All.EqualTo($"[timeout, {expected}]"));
+        Assert.That(cluster.Leader.LastIndex, Is.AtMost(last + 1), "no further announcements; a digest takes one entry");
+    }
+}
