@@ -34,7 +34,11 @@ public sealed class SqliteCounter : IDurableStateMachine<long>, IDisposable
 
     public long Apply(in LogEntry entry)
     {
-        long total = Value + long.Parse(entry.Payload.Span, CultureInfo.InvariantCulture);
+        // A FormatException refuses the entry. The OverflowException of long.Parse would stop every node.
+        if (!long.TryParse(entry.Payload.Span, CultureInfo.InvariantCulture, out long amount))
+            throw new FormatException("The entry is not a 64-bit integer.");
+
+        long total = Value + amount;
         _batch ??= _database.BeginTransaction();
         Run("INSERT INTO additions VALUES (?1, ?2)", entry.Index, total);
         return total;

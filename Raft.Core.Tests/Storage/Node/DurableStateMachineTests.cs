@@ -28,6 +28,14 @@ public sealed class DurableStateMachineTests
     }
 
     [Test]
+    public async Task The_example_refuses_a_number_that_is_too_large()
+    {
+        await using RaftTestCluster<long> cluster = await StartAsync(1);
+        Assert.That(() => cluster[0].ProposeAsync(Entry("99999999999999999999")), Throws.InstanceOf<FormatException>());
+        Assert.That(await cluster[0].ProposeAsync(Entry("5")), Is.EqualTo(5));
+    }
+
+    [Test]
     public async Task A_restart_neither_restores_nor_applies_again([Values] bool hasSnapshot)
     {
         await using RaftTestCluster<long> cluster = await StartAsync(1);
