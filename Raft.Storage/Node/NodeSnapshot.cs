@@ -26,6 +26,7 @@ internal static class NodeSnapshot
     private const int DigitShift = 48;
     private const int HeaderSize = 8 + Metadata.MaxClusterIdLength + (3 * 8) + 4;
     private const int ChecksumSize = 8;
+    private const int BufferSize = 64 * 1024;
 
     /// <summary>Writes a snapshot, and returns its checksum.</summary>
     public static ulong Write(Stream file, string clusterId, StateCopy copy)
@@ -75,7 +76,7 @@ internal static class NodeSnapshot
         byte[] stored = new byte[ChecksumSize];
         file.Position = file.Length - ChecksumSize;
         file.ReadExactly(stored);
-        byte[] computed = SHA256.HashData(new StreamSlice(file, 0, file.Length - ChecksumSize));
+        byte[] computed = SHA256.HashData(ReadFrom(file, 0));
         if (!computed.AsSpan(0, ChecksumSize).SequenceEqual(stored))
             throw new SnapshotDamagedException(path, "does not have the content that was written");
 
@@ -91,8 +92,12 @@ internal static class NodeSnapshot
         file.Position = HeaderSize;
         file.ReadExactly(members);
         long start = HeaderSize + members.Length;
-        state = new StreamSlice(file, start, file.Length - ChecksumSize - start);
+        state = ReadFrom(file, start);
         SnapshotId id = new(last, file.Length, BinaryPrimitives.ReadUInt64LittleEndian(stored));
         return new RaftSnapshot(id, time, ClusterConfiguration.Decode(members));
     }
+
+    /// <summary>The bytes up to the checksum. They are buffered, because state machines read field by field.</summary>
+    private static BufferedStream ReadFrom(Stream file, long start) =>
+        new(new StreamSlice(file, start, file.Length - ChecksumSize - start), BufferSize);
 }

@@ -21,13 +21,21 @@ internal sealed class StreamSlice(Stream whole, long start, long length) : Strea
 
     public override int Read(Span<byte> buffer)
     {
-        whole.Position = start + _position;
+        if (whole.Position != start + _position)
+            whole.Position = start + _position;
+
         int count = whole.Read(buffer[..(int)Math.Clamp(length - _position, 0, buffer.Length)]);
         _position += count;
         return count;
     }
 
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
+
+    public override int ReadByte()
+    {
+        byte value = 0;
+        return Read(new Span<byte>(ref value)) == 0 ? -1 : value;
+    }
 
     public override long Seek(long offset, SeekOrigin origin) => _position = offset + origin switch
     {

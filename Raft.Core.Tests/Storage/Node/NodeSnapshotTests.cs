@@ -22,6 +22,19 @@ public sealed class NodeSnapshotTests
     public void TearDown() => _directory.Dispose();
 
     [Test]
+    public void A_snapshot_is_read_in_large_blocks()
+    {
+        using MemoryStream file = new();
+        ClusterConfiguration members = ClusterConfiguration.Empty;
+        NodeSnapshot.Write(file, "cluster", new StateCopy(
+            new EntryId(1, 1), 0, members, NodeSnapshotContent.State, stream => stream.Write(new byte[100_000])));
+        NodeSnapshot.Read(file, "snapshot", "cluster", out Stream state, out _);
+
+        Assert.That(state.ReadByte(), Is.Zero);
+        Assert.That(file.Position, Is.GreaterThan(60_000));
+    }
+
+    [Test]
     public async Task Entries_are_applied_while_a_captured_state_is_written()
     {
         RaftNodeOptions options = Alone() with { SnapshotInterval = 2 * _kept.Length };
