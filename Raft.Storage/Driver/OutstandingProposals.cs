@@ -202,10 +202,37 @@ internal sealed class OutstandingProposals<T>
     public bool TryTakeCoveredBySnapshot(EntryId last, long applied, out T waiter)
     {
         _appliedTerm = last.Term;
-        bool mayBeCovered = MayOldestCommit
-            && (Oldest.Sequence > 0 ? Oldest.Sequence <= applied : Oldest.Entry.Index <= last.Index);
+        bool mayBeCovered = MayOldestCommit && MayBeCovered(Oldest, last, applied);
         waiter = mayBeCovered ? TakeOldest() : default!;
         return mayBeCovered;
+    }
+
+    /// <summary>Whether an entry is from a later term than the leader to which the proposals were sent.</summary>
+    public bool AreSupersededBy(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;
+
+    /// <summary>
+    /// Like <see cref="TryTakeCoveredBySnapshot"/> for all proposals, but leaves those in place that may be repeated.
+    /// </summary>
+    public List<T> TakeUnrepeatable(EntryId last, long applied, Func<T, bool> tryRepeat)
+    {
+        _appliedTerm = last.Term;
+        List<T> taken = [];
+        Rewind();
+        for (int left = _waiting.Count; left > 0; left--)
+        {
+            OutstandingProposal<T> next = _waiting.Dequeue();
+            if (MayBeCovered(next, last, applied) && !tryRepeat(next.Waiter))
+            {
+                Forget(next);
+                taken.Add(next.Waiter);
+            }
+            else
+            {
+                _waiting.Enqueue(next);
+            }
+        }
+
+        return taken;
     }
 
     /// <summary>Removes the oldest proposal, whatever its outcome.</summary>
@@ -224,6 +251,10 @@ internal sealed class OutstandingProposals<T>
     /// <summary>Whether a leader may have received the oldest proposal, so that it can still be committed.</summary>
     private bool MayOldestCommit =>
         Count > 0 && _sentInTerm != 0 && (Oldest.Sequence > 0 || Oldest.Entry != EntryId.None);
+
+    private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long applied) =>
+        proposal.Sequence > 0 ? proposal.Sequence <= applied
+        : proposal.Entry != EntryId.None && proposal.Entry.Index <= last.Index;
 
     private T TakeOldest()
     {

@@ -74,6 +74,17 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Whether this node led, or had a connection to a leader, at the last tick. Thread-safe.</summary>
     public bool ReachesLeader => _reachesLeader;
 
+    /// <summary>
+    /// Whether each proposal waits for its whole timeout, even if there has been no leader for longer than that.
+    /// </summary>
+    public bool WaitsThroughOutages { get; set; }
+
+    /// <summary>
+    /// Called for a proposal that may have been applied already. Returns true if applying it again is harmless; the
+    /// host must then treat a later refusal as an unknown outcome.
+    /// </summary>
+    public Func<TWaiter, bool>? TryRepeat { get; set; }
+
     /// <summary>Starts a new session.</summary>
     public void Begin(int nodeId) => Session = ProposalHeader.NewSession(nodeId);
 
@@ -160,7 +171,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             || (server.Leader != 0 && links.LinkTo(server.Leader)?.Queue is not null);
         if (_reachesLeader)
             _leaderSeenAt = now;
-        else if (!ExpectsLeader)
+        else if (!ExpectsLeader && !WaitsThroughOutages)
             FailAll();
 
         _progressAt = _hasProgressed ? now : _progressAt;
@@ -199,6 +210,15 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public void FailCoveredBySnapshot(EntryId last, long applied)
     {
+        // Proposals that went to an earlier leader will all be resent, so the idempotent ones can keep their place.
+        if (TryRepeat is { } tryRepeat && _proposals.AreSupersededBy(last))
+        {
+            foreach (TWaiter lost in _proposals.TakeUnrepeatable(last, applied, tryRepeat))
+                host.OnLost(lost, ProposalFate.Unknown);
+
+            return;
+        }
+
         while (_proposals.TryTakeCoveredBySnapshot(last, applied, out TWaiter waiter))
             host.OnLost(waiter, ProposalFate.Unknown);
     }

@@ -68,6 +68,9 @@ public interface IRaftNode<TResult>
     /// <inheritdoc cref="RaftNode{TResult}.BackupAsync(Stream, CancellationToken)"/>
     Task BackupAsync(Stream destination, CancellationToken cancellationToken = default);
 
+    /// <inheritdoc cref="RaftNode{TResult}.TakeSnapshotAsync"/>
+    Task TakeSnapshotAsync(CancellationToken cancellationToken = default) => throw new NotSupportedException();
+
     /// <inheritdoc cref="RaftNode{TResult}.CompareStatesAsync"/>
     Task<StateComparison> CompareStatesAsync(CancellationToken cancellationToken = default) =>
         throw new NotSupportedException();

@@ -22,7 +22,11 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
     /// The Raft term, which is greater than that of every earlier leader. A partitioned leader notices late that it was
     /// replaced, so pass the term to other systems as a fencing token.
     /// </param>
-    /// <param name="cancellationToken">Cancelled when the leadership ends or the host stops.</param>
+    /// <param name="cancellationToken">
+    /// Cancelled when the leadership ends or the host stops, and before a planned transfer. The transfer waits up to
+    /// half of <see cref="RaftNodeOptions.Timeout"/> for this method to return. If the transfer fails, the method is
+    /// called again with the same term.
+    /// </param>
     protected abstract Task LeadAsync(long term, CancellationToken cancellationToken);
 
     /// <inheritdoc/>
@@ -36,19 +40,26 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
             {
                 // A linearizable read returns only after the entries of earlier terms are applied here.
                 await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
-                ended.Token.ThrowIfCancellationRequested();
-                await LeadAsync(leadership.Term, ended.Token).ConfigureAwait(false);
+                await (leadership.Work?.RunAsync(WorkAsync, ended) ?? WorkAsync()).ConfigureAwait(false);
                 // The work is done. Wait for this leadership to end, so that the work is not repeated.
                 await Task.Delay(Timeout.Infinite, ended.Token).ConfigureAwait(false);
             }
             catch (Exception exception) when (exception is OperationCanceledException or ObjectDisposedException
-                && (leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested))
+                && (leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested
+                    || ended.IsCancellationRequested))
             {
-                // The leadership has ended, or the host is stopping.
+                // The leadership has ended or is about to, or the host is stopping.
             }
             catch (Exception exception) when (exception is RaftUnavailableException or RaftOutcomeUnknownException)
             {
                 await Task.Delay(RetryPause, ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
+            Task WorkAsync()
+            {
+                leadership.Ended.ThrowIfCancellationRequested(); // the linked token is cancelled a moment later
+                ended.Token.ThrowIfCancellationRequested();
+                return LeadAsync(leadership.Term, ended.Token);
             }
         }
     }

@@ -63,7 +63,7 @@ public sealed class ClusterMembership : IDisposable
         _recovery = new DamageRecovery(_context, _formation);
         _addresses = new AddressMonitor(_context, verifier);
         _deadMembers = new DeadMemberRemover(_context);
-        _preferredLeader = new PreferredLeader(_context);
+        _preferredLeader = new PreferredLeader(_context, _transfer);
         _clock = new ClockSkewMonitor(_context);
         _health = new HealthLog(_context);
         _readiness = new ReadinessMonitor(_context, _formation);
@@ -218,6 +218,9 @@ public sealed class ClusterMembership : IDisposable
 
     /// <inheritdoc cref="ClusterFormation.WaitForSeedsAsync"/>
     internal Task WaitForSeedsAsync() => _formation.WaitForSeedsAsync(_stopping);
+
+    /// <summary>Makes planned changes of the leader wait for the end of its work.</summary>
+    internal void PauseBeforeSteppingDown(LeaderWork work) => _context.LeaderWork = work;
 
     /// <summary>Creates a sender that repeats a request until it succeeds or is refused for good.</summary>
     internal MembershipClient NewClient(MembershipRequest request) => new(_context, request);

@@ -6,6 +6,7 @@ namespace Raft.Storage.LowLevel;
 internal sealed class LeadershipTransfer(MembershipContext context)
 {
     private const string TimedOut = "transfer timed out";
+    private const string NoSuccessor = "the node is no voter or does not answer";
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
@@ -22,7 +23,9 @@ internal sealed class LeadershipTransfer(MembershipContext context)
                 : target == server.NodeId ? "invalid node id"
                 : null,
             "not leader");
-        return refusal is null ? RunAsync(target) : Task.FromResult<string?>(refusal);
+        return refusal is not null ? Task.FromResult<string?>(refusal)
+            : context.LeaderWork is { } work ? PauseAndRunAsync(work, target)
+            : RunAsync(target);
     }
 
     /// <summary>Before a shutdown, transfers leadership if this node leads and another voter is reachable.</summary>
@@ -42,6 +45,23 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         }
     }
 
+    private async Task<string?> PauseAndRunAsync(LeaderWork work, int target)
+    {
+        // Do not interrupt the work for a transfer that cannot begin.
+        if (work.IsRunning && BestSuccessor(target) == 0)
+            return NoSuccessor;
+
+        try
+        {
+            await work.PauseAsync().ConfigureAwait(false);
+            return await RunAsync(target).ConfigureAwait(false);
+        }
+        finally
+        {
+            work.Resume();
+        }
+    }
+
     private async Task<string?> RunAsync(int target)
     {
         Completion<int> elected = new();
@@ -56,7 +76,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
                 timeout = server.Options.ElectionTimeout * 2;
             });
             if (!hasStarted)
-                return leads ? "the node is no voter or does not answer" : "not leader";
+                return leads ? NoSuccessor : "not leader";
 
             long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
             Task<int> election = elected.Task;
@@ -82,8 +102,10 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     }
 
     /// <summary>The responsive voter with the longest log; 0 if there is none, or this node does not lead.</summary>
-    private int BestSuccessor() => context.Read(
+    /// <param name="target">The only voter to consider; 0 for all.</param>
+    private int BestSuccessor(int target = 0) => context.Read(
         server => server.Status().Peers
+            .Where(peer => target == 0 || peer.Id == target)
             .Where(peer => !peer.IsWiped && peer.Silence < server.Options.ElectionTimeout)
             .Where(peer => server.Configuration.Find(peer.Id)?.CanLead() == true && context.Mesh.IsConnected(peer.Id))
             .MaxBy(peer => peer.Match)?.Id ?? 0,

@@ -28,6 +28,9 @@ internal sealed class MembershipContext(
 
     public PeerMesh Mesh => mesh;
 
+    /// <summary>The work that must end before this node steps down as planned; null if the host has none.</summary>
+    public LeaderWork? LeaderWork { get; set; }
+
     /// <summary>A random id of this run of the node. It tells two nodes apart before they have node ids.</summary>
     public string Instance { get; } = Convert.ToHexStringLower(Platform.RandomBytes(16));
 

@@ -67,6 +67,13 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
     /// removal. All other joining nodes remove their former identity themselves, once they are voters.
     /// </summary>
     internal bool EvictsFormerMember { get; init; }
+
+    /// <summary>Whether the sender has a way to set <see cref="Force"/>, so that a refusal can suggest it.</summary>
+    internal bool CanBeForced { get; init; } = true;
+
+    /// <summary>Whether the member has no vote after the change.</summary>
+    internal bool TakesVote => this is { Change: MembershipChange.Remove or MembershipChange.Demote }
+        or { Change: MembershipChange.SetRole, Role: MemberRole.Learner };
 }
 
 /// <summary>The outcome of a <see cref="MembershipRequest"/>.</summary>

@@ -42,7 +42,7 @@ internal sealed class MembershipRequestHandler(
                     server.AddMember(id = IdFor(server, request), request.Address, request.Role, out entry));
                 break;
             case MembershipChange.Remove:
-                Change(request.Force ? NoObjection : CheckRemovalAsync(id),
+                Change(request.Force ? NoObjection : CheckRemovalAsync(id, request.CanBeForced),
                     (server, out entry) => server.RemoveMember(id, out entry));
                 break;
             case MembershipChange.Move:
@@ -70,7 +70,8 @@ internal sealed class MembershipRequestHandler(
         }
 
         void Change(Task<string?> check, EntryProposal propose) =>
-            _ = ChangeAsync(check, propose, () => Done(id), reply);
+            _ = request.TakesVote && id == context.NodeId && context.LeaderWork is { } work
+                ? StepDownAsync(work, check, propose, reply) : ChangeAsync(check, propose, () => Done(id), reply);
     }
 
     private static MembershipReply Refused(string reason) => new(MembershipStatus.Refused, reason);
@@ -114,9 +115,7 @@ internal sealed class MembershipRequestHandler(
         if (named.Any(member => members.Find(member) is null))
             return new MembershipReply(MembershipStatus.NoSuchMember, "node id does not exist");
 
-        bool losesVote = request is { Change: MembershipChange.Remove or MembershipChange.Demote }
-            or { Change: MembershipChange.SetRole, Role: MemberRole.Learner };
-        if (losesVote && !members.Members.Any(member => member.Id != id && member.CanLead()))
+        if (request.TakesVote && !members.Members.Any(member => member.Id != id && member.CanLead()))
             return Refused($"node {id} is the last member that votes: there would be no cluster without it");
 
         return request.Change switch
@@ -235,14 +234,35 @@ internal sealed class MembershipRequestHandler(
         return true;
     }
 
-    private async Task<string?> CheckRemovalAsync(int id) =>
+    private async Task<string?> CheckRemovalAsync(int id, bool canBeForced) =>
         await QuorumCheck.RunAsync(context, id).ConfigureAwait(false) is { } objection
-            ? $"{objection}, or force it: {context.SettingNames.Remove} {id} FORCE"
+            ? objection + (canBeForced ? $", or force it: {context.SettingNames.Remove} {id} FORCE" : "")
             : null;
 
     private async Task TransferAsync(int id, Action<MembershipReply> reply) =>
         reply(await transfer.TransferAsync(id).ConfigureAwait(false) is { } failure
             ? new MembershipReply(MembershipStatus.Retry, failure) : Done(id));
+
+    /// <summary>Removes or demotes this leader, after its work has ended.</summary>
+    private async Task StepDownAsync(
+        LeaderWork work, Task<string?> check, EntryProposal propose, Action<MembershipReply> reply)
+    {
+        if (await check.ConfigureAwait(false) is { } refusal)
+        {
+            reply(Refused(refusal));
+            return;
+        }
+
+        await work.PauseAsync().ConfigureAwait(false);
+
+        // Check again, because a voter may have failed during the wait.
+        int self = context.NodeId;
+        await ChangeAsync(QuorumCheck.RunAsync(context, self), propose, () => Done(self), outcome =>
+        {
+            work.Resume();
+            reply(outcome);
+        }).ConfigureAwait(false);
+    }
 
     /// <summary>Appends an entry, unless the check returns an objection.</summary>
     private async Task ChangeAsync(

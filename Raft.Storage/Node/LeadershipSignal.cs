@@ -3,13 +3,15 @@ namespace Raft.Storage;
 /// <summary>
 /// Signals to a program when its node becomes the leader, and when it stops being the leader. Thread-safe.
 /// </summary>
-internal sealed class LeadershipSignal : IDisposable
+internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
 {
     private readonly Lock _lock = new();
     private TaskCompletionSource<RaftLeadership> _next = New();
     // Cancelled when the current leadership ends; null while this node does not lead.
     private CancellationTokenSource? _end;
     private long _term;
+
+    public LeaderWork Work => work;
 
     /// <summary>
     /// Completes when this node becomes the leader. Returns a completed task as long as the node leads.
@@ -42,7 +44,7 @@ internal sealed class LeadershipSignal : IDisposable
             if (term != 0)
             {
                 _end = new CancellationTokenSource();
-                _next.SetResult(new RaftLeadership(term, _end.Token));
+                _next.SetResult(new RaftLeadership(term, _end.Token) { Work = work });
             }
         }
     }

@@ -24,6 +24,8 @@ internal sealed class NodeMember
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isMember;
     private volatile bool _isStopped;
+    private volatile bool _hasRecovered;
+    private long _recoveryIndex;
 
     /// <param name="options">The node's settings.</param>
     /// <param name="connect">Creates its network.</param>
@@ -38,6 +40,9 @@ internal sealed class NodeMember
         _options = options;
         _logger = logger;
         _loop = loop;
+
+        // Half of the timeout is left for the transfer itself.
+        Leadership = new LeadershipSignal(new LeaderWork(options.Timeout / 2, logger));
         RaftTracing tracing = new(
             () => logger.IsEnabled(LogLevel.Trace) ? RaftTrace.All : RaftTrace.Off, logger);
         _network = connect(this, tracing);
@@ -59,6 +64,8 @@ internal sealed class NodeMember
         Replica.Housekeeping += server => _protocol!.Update(server, IsBootstrapping);
         Replica.StateChanged += _ => UpdateLeadership();
         _driver = Replica.Driver;
+        _driver.Forwarding.WaitsThroughOutages = true;
+        _driver.Forwarding.TryRepeat = static request => request.TryRepeat();
         _protocol = new ClusterProtocol(options.Version, _network, logger);
     }
 
@@ -77,11 +84,17 @@ internal sealed class NodeMember
     public bool ForbidsEscapes => !_protocol.AllowsEscapes
         && Inspect(server => _protocol.IsUpgradeBlocked(server.Configuration), false);
 
+    /// <summary>
+    /// Whether the state is as recent as before the restart or, on a new member, as the cluster's when it joined. A
+    /// node starts from its snapshot, and applies its log only when a leader has sent the commit index.
+    /// </summary>
+    public bool HasRecovered => _hasRecovered || Inspect(CheckRecovery, false);
+
     /// <summary>Whether another node has reported that this one is no longer a member.</summary>
     public bool WasRemoved { get; private set; }
 
     /// <summary>Signals when this node begins and ceases to lead.</summary>
-    public LeadershipSignal Leadership { get; } = new();
+    public LeadershipSignal Leadership { get; }
 
     /// <summary>Completes when the node has stopped; faulted if it failed.</summary>
     public Task Ended => _ended.Task;
@@ -127,7 +140,7 @@ internal sealed class NodeMember
     public void Start()
     {
         _protocol.Start(Replica.Files!);
-        Replica.OpenLog();
+        _recoveryIndex = Replica.OpenLog().Last.Index;
         RaftSnapshot? snapshot = Replica.Snapshots.LoadLatest();
         RaftOptions options = _options.Raft with
         {
@@ -303,8 +316,19 @@ internal sealed class NodeMember
     public void OnRemoved()
     {
         WasRemoved = true;
-        Fail(IsLeaving ? null : new RaftUnavailableException($"The node at {_options.Address} was removed from its "
-            + "cluster. To join again it needs an empty directory."));
+        Fail(IsLeaving ? null : RaftUnavailableException.Permanent(
+            $"The node at {_options.Address} was removed from its cluster. "
+            + "To join again it needs an empty directory."));
+    }
+
+    private bool CheckRecovery(RaftServer server)
+    {
+        if (_recoveryIndex == 0 && server.Configuration.Find(server.NodeId) is not null)
+            _recoveryIndex = server.Cursors.Committed;
+
+        // A leader may have truncated the log, but only by entries that were never applied.
+        return _hasRecovered = _recoveryIndex > 0
+            && _loop.AppliedIndex >= Math.Min(_recoveryIndex, server.Cursors.Last);
     }
 
     private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)

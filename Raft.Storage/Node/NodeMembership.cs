@@ -32,6 +32,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         (_options, _member, _startRaft, _readBarrier) = (options, member, startRaft, readBarrier);
         NodeMembershipProtocol protocol = new(network.Dialer, member, () => Cluster!);
         Cluster = new ClusterMembership(member.Replica, network.Mesh, this, protocol, Translate(options), logger);
+        Cluster.PauseBeforeSteppingDown(member.Leadership.Work);
         member.MembershipHandler = protocol.AnswerAsync;
     }
 

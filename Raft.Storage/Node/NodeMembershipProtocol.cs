@@ -125,7 +125,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
 
         MembershipRequest request = question.Change == MembershipChange.Join
             ? new(question.Change, 0, question.Text) { ClusterName = question.ClusterName, EvictsFormerMember = true }
-            : new(question.Change, question.Number) { Force = true };
+            : new(question.Change, question.Number) { CanBeForced = false };
         Completion<MembershipReply> replied = new();
         membership().Handle(request with { Role = question.Role }, replied.SetResult);
         MembershipReply reply = await replied.Task.ConfigureAwait(false);

@@ -6,4 +6,8 @@ namespace Raft.Storage;
 /// use this as a fencing token: pass it to other systems, and have them reject a lower term than they have seen.
 /// </param>
 /// <param name="Ended">Cancelled when this node steps down or stops.</param>
-public sealed record RaftLeadership(long Term, CancellationToken Ended);
+public sealed record RaftLeadership(long Term, CancellationToken Ended)
+{
+    /// <summary>Lets work delay a planned transfer. Null if a test double has created this leadership.</summary>
+    internal LeaderWork? Work { get; init; }
+}

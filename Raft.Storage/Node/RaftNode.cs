@@ -211,11 +211,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _meter.IsObserved ? MeasureReadAsync(read, cancellationToken) : QueueReadAsync(read, false, cancellationToken);
 
     /// <summary>
-    /// Reads this node's state machine without contacting the others, so the result may be stale.
+    /// Reads this node's state machine without contacting the others, so the result may be stale. After a restart, the
+    /// call waits until the node has applied its log again, for which it needs a leader once.
     /// </summary>
     /// <param name="read">As in <see cref="ReadAsync"/>.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
-    /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster within
+    /// <exception cref="RaftUnavailableException">This node has stopped, or has not recovered its state within
     /// <see cref="RaftNodeOptions.Timeout"/>.</exception>
     public Task<T> ReadLocalAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
         QueueReadAsync(read, isLocal: true, cancellationToken);
@@ -254,6 +255,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         EnsureRunning();
         _requests.Submit(); // earlier proposals are appended before the transfer blocks the log
+        _member.Leadership.Work.ExemptCaller();
+        Task transfer = Task.CompletedTask;
         using Deadline deadline = new(_options, cancellationToken);
         do
         {
@@ -266,11 +269,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             }
 
             // 0 selects the most up-to-date voter.
-            _ = _membership.Cluster.TransferLeadershipAsync(0); // refused while an earlier attempt is in progress
+            if (transfer.IsCompleted)
+                transfer = _membership.Cluster.TransferLeadershipAsync(0);
         }
         while (await MayRetryAsync(deadline).ConfigureAwait(false));
 
-        throw Unavailable("no other member took over");
+        throw Unavailable("no other member took over",
+            isTransient: Members.Any(member => member.Id != NodeId && member.Role == MemberRole.Voter));
     }
 
     /// <summary>Makes a member the leader. It can be called on any node, and returns once that member leads.</summary>
@@ -303,8 +308,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// Removes this node from the cluster permanently, and stops it. Its directory cannot be used again.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait. The node may still be removed.</param>
-    /// <exception cref="RaftUnavailableException">This node is the only voter or has stopped, or no leader accepted the
-    /// removal in time.</exception>
+    /// <exception cref="RaftUnavailableException">This node is the only voter or has stopped, no responsive majority
+    /// would remain, or no leader accepted the removal in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time.</exception>
     public async Task LeaveAsync(CancellationToken cancellationToken = default)
     {
@@ -319,6 +324,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         {
             // A peer reported the removal before the leader's reply arrived, and that report has stopped this node.
         }
+        catch (RaftUnavailableException)
+        {
+            _member.IsLeaving = false; // a later removal by another node is a failure again
+            throw;
+        }
 
         // Without an exception, this is an orderly stop.
         _member.Fail(null);
@@ -327,8 +337,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>Removes a member permanently, such as one whose machine is lost.</summary>
     /// <param name="nodeId">The id of the member (<see cref="Members"/>).</param>
     /// <param name="cancellationToken">Cancels the wait. The member may still be removed.</param>
-    /// <exception cref="RaftUnavailableException">The id is unknown or that of the only voter, or no leader accepted
-    /// the removal in time.</exception>
+    /// <exception cref="RaftUnavailableException">The id is unknown or that of the only voter, no responsive majority
+    /// would remain, or no leader accepted the removal in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time. It is safe to
     /// call this again.</exception>
     public Task RemoveAsync(int nodeId, CancellationToken cancellationToken = default) =>
@@ -427,6 +437,25 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
+    /// Takes a snapshot of this node's state now, and compacts its log, so that the next start replays no entry that
+    /// the node has applied so far. Other nodes are not affected.
+    /// </summary>
+    /// <param name="cancellationToken">Cancels the wait, but not a snapshot that has begun.</param>
+    /// <exception cref="RaftUnavailableException">No snapshot was taken; the message names the cause.</exception>
+    public async Task TakeSnapshotAsync(CancellationToken cancellationToken = default)
+    {
+        // The read waits while the state is being recovered or replaced.
+        await ReadLocalAsync(static () => true, cancellationToken).ConfigureAwait(false);
+        Task<string?> taking = _member.Replica.Snapshots.TakeAsync(keepsTail: true, waits: true);
+        await Task.WhenAny(taking, Completion).WaitAsync(cancellationToken).ConfigureAwait(false);
+        if (Completion.IsCompleted)
+            throw Stopped();
+
+        if (await taking.ConfigureAwait(false) is { } failure)
+            throw new RaftUnavailableException($"No snapshot was taken: {failure}");
+    }
+
+    /// <summary>
     /// Compares the digests (hashes) of all nodes' states now, taken at the same log index
     /// (<see cref="IStateMachine{TResult}.CaptureDigest"/>). A node that differs from the majority stops serving until
     /// it has reloaded its state from the leader.
@@ -444,6 +473,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// </summary>
     public async ValueTask DisposeAsync()
     {
+        // The others elect a leader as soon as the connections close, so this leader's work must end first.
+        _member.Leadership.Work.ExemptCaller();
+        await _member.Leadership.Work.PauseAsync().ConfigureAwait(false);
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
             return;
 
@@ -549,7 +581,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     private bool TryReadLocally(Request read)
     {
-        if (!_member.Replica.IsStarted)
+        if (!_member.Replica.IsStarted || !(_loop.HasKeptState || _member.HasRecovered))
             return false;
 
         _loop.ReadLocally(read);
@@ -558,6 +590,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     private Exception DescribeFailure(Request request) => request switch
     {
+        { IsLocal: true } when !_loop.HasKeptState && !_member.HasRecovered =>
+            Unavailable("the state was not recovered, for which a starting node needs a leader"),
         { IsLocal: true } => Unavailable("the state could not be read"),
         { IsRead: true } => Unavailable("no majority confirmed the read"),
         { MayBeApplied: true } => OutcomeUnknown("The entry"),
@@ -611,6 +645,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private async Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken)
     {
         EnsureRunning();
+        if (request.NodeId == NodeId ? request.TakesVote : request.Change == MembershipChange.TransferLeadership)
+            _member.Leadership.Work.ExemptCaller();
 
         // The member that the request is about is contacted last, because it may be down.
         string[] members = [.. Members.OrderBy(member => member.Id == request.NodeId).Select(member => member.Address)];
@@ -641,9 +677,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             return;
         }
 
-        throw reply is not null ? new RaftUnavailableException($"{subject} is refused: {reply.Text}.")
-            : client.MayTakeEffect ? OutcomeUnknown(subject)
-            : Unavailable(reason);
+        if (reply is null)
+            throw client.MayTakeEffect ? OutcomeUnknown(subject) : Unavailable(reason);
+
+        throw new RaftUnavailableException($"{subject} is refused: {reply.Text}.")
+        {
+            IsTransient = reply.Text.Contains(QuorumCheck.NoMajority, StringComparison.Ordinal),
+        };
     }
 
     /// <summary>Opens the log and starts Raft, once the node has a cluster id and a node id.</summary>
@@ -691,18 +731,24 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         EnsureRunning();
         if (_options.Role == MemberRole.Witness)
-            throw new RaftUnavailableException("This node is a witness and has no data: call another node.");
+            throw RaftUnavailableException.Permanent("This node is a witness and has no data: call another node.");
     }
 
     private RaftUnavailableException Stopped()
     {
         Exception? cause = Completion.Exception?.InnerException;
         string reason = cause?.Message ?? (_isDisposed != 0 ? "it was disposed of." : "it left its cluster.");
-        return new RaftUnavailableException($"This node has stopped: {reason}", cause);
+        return RaftUnavailableException.Permanent($"This node has stopped: {reason}", cause);
     }
 
-    private RaftUnavailableException Unavailable(string reason) => Completion.IsCompleted ? Stopped()
-        : new($"Within {_options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done. {Diagnosis()}");
+    private RaftUnavailableException Unavailable(string reason, bool isTransient = true)
+    {
+        if (Completion.IsCompleted)
+            return Stopped();
+
+        string message = $"Within {_options.Timeout.TotalSeconds:0.###} s {reason}: nothing was done. {Diagnosis()}";
+        return new RaftUnavailableException(message) { IsTransient = isTransient };
+    }
 
     private RaftOutcomeUnknownException OutcomeUnknown(string subject) => new(
         $"{subject} was begun but not confirmed: it may take effect, now or later, or not. "

@@ -2,6 +2,7 @@ namespace Raft.Storage;
 
 /// <summary>
 /// A proposal or other call to a node failed. It had no effect and never will, so it is safe to retry.
+/// <see cref="IsTransient"/> tells whether a retry can succeed.
 /// </summary>
 public sealed class RaftUnavailableException : Exception
 {
@@ -16,6 +17,15 @@ public sealed class RaftUnavailableException : Exception
         : base(message, cause)
     {
     }
+
+    /// <summary>
+    /// Whether the same call to the same node may succeed later. False if the node has stopped or is a witness, or if
+    /// the requested change of members is impossible.
+    /// </summary>
+    public bool IsTransient { get; init; } = true;
+
+    internal static RaftUnavailableException Permanent(string message, Exception? cause = null) =>
+        new(message, cause) { IsTransient = false };
 }
 
 /// <summary>

@@ -91,6 +91,15 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>Prevents the request from taking effect. False if it has already begun.</summary>
     public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Withdrawn, Waiting) != Begun;
 
+    /// <summary>
+    /// Records that the proposal may have been applied. Returns whether its token makes another attempt safe.
+    /// </summary>
+    public bool TryRepeat()
+    {
+        MayBeApplied = true;
+        return HasToken;
+    }
+
     /// <summary>Answers that the attempt had no effect, and never will.</summary>
     public void Refuse(ProposeResult reason)
     {

@@ -16,7 +16,8 @@ namespace Raft.Storage;
 /// </para>
 /// <para>
 /// Order: a proposal that the node cannot accept yet (it has no cluster, or too much is uncommitted) stays at the head
-/// of the queue, so that later proposals cannot overtake it. Reads do not wait for it.
+/// of the queue, so that later proposals cannot overtake it. Reads do not wait for it. An accepted proposal keeps its
+/// place in the <see cref="ProposalForwarder{TWaiter}"/> through outages and elections, until its deadline.
 /// </para>
 /// <para>
 /// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them
@@ -61,8 +62,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     /// <param name="member">The replica host to which the requests are submitted.</param>
     /// <param name="options">The node's timeout and clock.</param>
     /// <param name="tryReadLocally">
-    /// Hands a local read (one that needs no confirmation from the leader) to the state machine; false if Raft has not
-    /// started yet.
+    /// Hands a local read (one that needs no confirmation from the leader) to the state machine; false if the state is
+    /// not recovered yet.
     /// </param>
     /// <param name="describeFailure">Creates the exception for a request that is abandoned.</param>
     public RequestQueue(
@@ -156,11 +157,10 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             bool isUnknown = request is { Verdict: Verdict.Unknown, IsRead: false };
             request.MayBeApplied |= isUnknown;
-            // A proposal with an unknown outcome may have been applied, so only an idempotency token makes a retry
-            // safe. A refused request is retried unless the disk is full (NoRoom) or the entry is too large.
-            bool mayRetry = isUnknown ? request.HasToken
-                : request.Reason is not (ProposeResult.NoRoom or ProposeResult.TooLarge);
-            bool isExpired = request.DeadlineNode.List is null;
+            // A refused proposal is not retried, because later ones have passed it. A proposal whose result was lost
+            // in a snapshot is retried if it has a token, which returns the stored result.
+            bool mayRetry = isUnknown ? request.HasToken : request.IsRead;
+            bool isExpired = request.DeadlineNode.List is null || request.Deadline <= _time.Elapsed();
             if (mayRetry && !isExpired && !IsStopped && !request.Cancellation.IsCancellationRequested)
             {
                 request.Reset();

@@ -52,12 +52,19 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     /// <summary>Whether the node has stopped while the state machine was still running.</summary>
     public bool IsAbandoned => _isAbandoned;
 
+    /// <summary>Whether the state machine's own database has kept the state from before the restart.</summary>
+    public bool HasKeptState { get; private set; }
+
     public StateMachineWatchdog Watchdog { get; }
 
     public StateMachineSnapshots<TResult> Snapshots { get; }
 
     /// <inheritdoc cref="DurableState{TResult}.Open"/>
-    public void Open(ReplicaFiles files) => _durable?.Open(files);
+    public void Open(ReplicaFiles files)
+    {
+        _durable?.Open(files);
+        HasKeptState = _durable?.CheckpointIndex > 0;
+    }
 
     public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
 

@@ -44,6 +44,13 @@ internal sealed class EntryLedger
                 $"{value} was acknowledged at place {position}, where it is not");
         }
 
+        // The values of one run of a node share their millions, and ascend in the order of the calls.
+        foreach (IGrouping<long, long> calls in values.GroupBy(value => value / 1_000_000))
+        {
+            foreach ((long first, long second) in calls.Zip(calls.Skip(1)))
+                Rule.Holds(first < second, $"{first} was applied before the earlier call {second}");
+        }
+
         foreach (long value in values)
             Rule.Holds(!_refused.Contains(value), $"{value} took effect though its caller was told that nothing was done");
     }

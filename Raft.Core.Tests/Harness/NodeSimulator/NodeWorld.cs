@@ -26,6 +26,9 @@ internal sealed class NodeWorld : IDisposable
 
         if (settings.FaultInterval > 0)
             After(500, Fail);
+
+        if (settings.HasLongOutage)
+            After(1000, () => Isolate(Nodes[Random.Next(Nodes.Length)], until: Now + settings.Timeout + 2000));
     }
 
     public NodeWorldSettings Settings { get; }
@@ -162,6 +165,24 @@ internal sealed class NodeWorld : IDisposable
         After(Random.Next(1, 2 * Settings.FaultInterval), Fail);
     }
 
+    /// <summary>Keeps a node partitioned, although the end of another fault may reconnect it.</summary>
+    private void Isolate(SimulatedProcess node, long until)
+    {
+        if (Now >= until || IsHealed)
+        {
+            Network.Heal();
+            return;
+        }
+
+        foreach (SimulatedProcess other in Nodes.Where(other => other != node))
+        {
+            Network.Cut(node.Id, other.Id, breaks: true);
+            Network.Cut(other.Id, node.Id, breaks: true);
+        }
+
+        After(50, () => Isolate(node, until));
+    }
+
     private void Cut(int from, int to)
     {
         Network.Cut(from, to, breaks: Chance(500));
@@ -224,6 +245,9 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Milliseconds between two faults; 0: none.</summary>
     public int FaultInterval { get; init; } = 400;
 
+    /// <summary>Whether a node is without a leader for longer than the callers' timeout.</summary>
+    public bool HasLongOutage { get; init; }
+
     /// <summary>Milliseconds between two calls at a node.</summary>
     public int CallInterval { get; init; } = 15;
 
@@ -240,6 +264,7 @@ internal sealed record NodeWorldSettings(int Seed)
             FaultInterval = random.Next(4) switch { 0 => 150, 1 => 1000, _ => 400 },
             CallInterval = random.Next(3) switch { 0 => 3, 1 => 60, _ => 15 },
             MaxUncommitted = random.Next(3) switch { 0 => 500, 1 => 6000, _ => 1_000_000 },
+            HasLongOutage = random.Next(8) == 0,
         };
     }
 }

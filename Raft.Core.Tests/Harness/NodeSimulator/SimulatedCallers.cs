@@ -25,7 +25,7 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
     {
         long value = (node.Id * 1_000_000_000L) + (node.Incarnation * 1_000_000L) + ++_numbers;
         world.Trace?.WriteLine($"{world.Now,6} n{node.Id} is asked for {value}, {length} bytes");
-        Request<long> request = new();
+        Request<long> request = new() { HasToken = world.Settings.IsDurable };
         ProposeResult result = ProposeResult.NotLeader;
         node.Do(member => member.Step(server =>
         {
@@ -106,7 +106,11 @@ internal sealed class SimulatedCallers(NodeWorld world, SimulatedProcess node)
                 world.Ledger.Acknowledge(call.Value, answer.Value);
                 break;
             case Verdict.Refused:
-                world.Ledger.Refuse(call.Value);
+                Rule.Holds(!node.IsUp || world.Now - call.Began >= world.Settings.Timeout,
+                    $"{call.Value} lost its place in the queue of n{node.Id} before its deadline");
+                if (!answer.MayBeApplied)
+                    world.Ledger.Refuse(call.Value);
+
                 break;
             default:
                 Rule.Holds(answer.Verdict == Verdict.Unknown, $"the state machine threw at {call.Value}");

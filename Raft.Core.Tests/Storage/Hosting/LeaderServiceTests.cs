@@ -60,6 +60,64 @@ public sealed class LeaderServiceTests
         Assert.That(service.ExecuteTask!.IsCompletedSuccessfully);
     }
 
+    [Test]
+    public async Task A_planned_change_of_the_leader_waits_for_the_work(
+        [Values("hand over", "take over", "demote", "leave", "stop")] string change)
+    {
+        await using RaftTestCluster<NoState> cluster = await StartAsync(3);
+        int first = await cluster.LeaderAsync();
+        (RaftNode<NoState> leader, RaftNode<NoState> other) = (cluster[first], cluster[(first + 1) % 3]);
+        (Completion begun, Completion<bool> hasLedToTheEnd) = (new(), new());
+        using Service service = new(leader, async (_, ended) =>
+        {
+            begun.SetResult();
+            await Task.Delay(Timeout.Infinite, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await leader.ReadAsync(() => 0, CancellationToken.None);
+            hasLedToTheEnd.SetResult(leader.IsLeader);
+        });
+        await service.StartAsync(default);
+        await begun.Task.WaitAsync(Limit);
+
+        Task changing = change switch
+        {
+            "hand over" => leader.HandOverAsync(),
+            "take over" => other.HandOverToAsync(other.NodeId),
+            "demote" => other.ChangeRoleAsync(leader.NodeId, MemberRole.Learner),
+            "leave" => leader.LeaveAsync(),
+            _ => cluster.StopAsync(first),
+        };
+        await changing.WaitAsync(Limit);
+        Assert.That(await hasLedToTheEnd.Task.WaitAsync(Limit));
+        Assert.That(leader.IsLeader, Is.False);
+    }
+
+    [Test]
+    public async Task Work_that_hands_over_does_not_wait_for_itself()
+    {
+        await using RaftTestCluster<NoState> cluster = await RaftTestCluster.StartAsync(
+            3, _ => new NoState(), options => options with { TimeProvider = new ManualTime(), Timeout = 10 * Limit });
+        RaftNode<NoState> leader = cluster[await cluster.LeaderAsync()];
+        using Service service = new(leader, (_, _) => leader.HandOverAsync(CancellationToken.None));
+        await service.StartAsync(default);
+        await TestCluster.UntilAsync(() => !leader.IsLeader);
+    }
+
+    [Test]
+    public async Task A_pause_abandons_work_that_does_not_end_and_holds_back_new_work()
+    {
+        using LogLines log = new();
+        using CancellationTokenSource stuck = new(), next = new();
+        LeaderWork work = new(TimeSpan.FromMilliseconds(1), log.CreateLogger(""));
+        _ = work.RunAsync(() => new Completion().Task, stuck);
+        await work.PauseAsync().WaitAsync(Limit);
+        await log.SeenAsync("may overlap");
+
+        Task held = work.RunAsync(() => Task.CompletedTask, next);
+        Assert.That((stuck.IsCancellationRequested, held.IsCompleted), Is.EqualTo((true, false)));
+        work.Resume();
+        await held.WaitAsync(Limit);
+    }
+
     private static Task<RaftTestCluster<NoState>> StartAsync(int nodes) => RaftTestCluster.StartAsync(
         nodes, _ => new NoState(), options => options with { TimeProvider = new ManualTime() });
 

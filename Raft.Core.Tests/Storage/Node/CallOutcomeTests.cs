@@ -71,6 +71,38 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
+    public async Task A_removal_that_would_take_the_majority_is_refused([Values(0, 1)] int offset)
+    {
+        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+            3, _ => new ScriptedMachine(), options => options with { TimeProvider = new ManualTime() });
+        int leader = await cluster.LeaderAsync();
+        int down = cluster[(leader + 2) % 3].NodeId;
+        await cluster.StopAsync((leader + 2) % 3);
+
+        Assert.That(() => cluster[(leader + offset) % 3].LeaveAsync().WaitAsync(Limit),
+            Throws.InstanceOf<RaftUnavailableException>().With.Message.EndsWith("Start or remove those first.")
+                .And.Property(nameof(RaftUnavailableException.IsTransient)).True);
+        await cluster[leader].RemoveAsync(down).WaitAsync(Limit);
+        Assert.That(cluster[leader].Members, Has.Count.EqualTo(2));
+    }
+
+    [Test]
+    public async Task A_refusal_that_no_retry_can_change_is_not_transient()
+    {
+        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
+            1, _ => new ScriptedMachine { OnApply = _ => throw new NotSupportedException() });
+        RaftNode<byte[]> node = cluster[0];
+        AssertPermanent(node.LeaveAsync());
+        AssertPermanent(node.RemoveAsync(9));
+        AssertPermanent(node.HandOverToAsync(9));
+        Assert.That(() => node.ProposeAsync(new byte[1]), Throws.InstanceOf<RaftOutcomeUnknownException>());
+        AssertPermanent(node.ReadAsync(() => 0));
+
+        static void AssertPermanent(Task call) => Assert.That(() => call, Throws.InstanceOf<RaftUnavailableException>()
+            .With.Property(nameof(RaftUnavailableException.IsTransient)).False);
+    }
+
+    [Test]
     public async Task An_appended_but_uncommitted_removal_has_an_unknown_outcome()
     {
         ManualTime time = new();
@@ -79,6 +111,7 @@ public sealed class CallOutcomeTests
         int leader = await cluster.LeaderAsync();
         int removed = cluster[(leader + 1) % 3].NodeId;
         await cluster[leader].ProposeAsync(new byte[1]); // so the last membership change is committed
+        await cluster[leader].ChangeRoleAsync(removed, MemberRole.Learner); // a voter's removal would be refused
         await cluster.StopAsync((leader + 2) % 3);
         Task removal = cluster[leader].RemoveAsync(removed);
         await TestCluster.UntilAsync(() => cluster[leader].Members.Count == 2);

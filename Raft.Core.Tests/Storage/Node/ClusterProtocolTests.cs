@@ -58,7 +58,7 @@ public sealed class ClusterProtocolTests
         await log.SeenAsync($"at {cluster.Addresses[2]}: it speaks protocol 0");
         await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: it speaks protocol 0");
         Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), default), Is.EqualTo(2));
-        Assert.That(await cluster[2].ReadLocalAsync(() => cluster.CountersOf(2)[1]), Is.Zero);
+        Assert.That(cluster[2].Status!.Cursors.Committed, Is.Zero);
     }
 
     [Test]

@@ -17,6 +17,42 @@ public sealed class LocalStateTests
         Assert.That(await cluster[0].ReadLocalAsync(() => cluster.CountersOf(0)[1]), Is.EqualTo(7));
     }
 
+    [Test]
+    public async Task A_local_read_after_a_restart_waits_for_the_log()
+    {
+        TestCounters counters = null!;
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(1, _ => counters = new());
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(0);
+        Assert.That(await cluster[0].ReadLocalAsync(() => counters[1]), Is.EqualTo(7));
+    }
+
+    [Test]
+    public async Task A_node_that_restarts_alone_reads_its_state_only_from_a_current_snapshot([Values] bool hasSnapshot)
+    {
+        ManualTime time = new();
+        TestCounters[] counters = new TestCounters[3];
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, node => counters[node] = new(), options => options with { TimeProvider = time });
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 7));
+        if (hasSnapshot)
+            await cluster[0].TakeSnapshotAsync();
+
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        await cluster.StartAsync(0);
+        Task<long> read = cluster[0].ReadLocalAsync(() => counters[0][1]);
+        if (hasSnapshot)
+        {
+            Assert.That(await read.WaitAsync(TimeSpan.FromSeconds(20)), Is.EqualTo(7));
+        }
+        else
+        {
+            time.Advance(TimeSpan.FromSeconds(11));
+            Assert.That(() => read, Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("recovered"));
+        }
+    }
+
     /// <summary>The watch starts exactly where the read ended, even while entries are being applied.</summary>
     [Test]
     public async Task Local_state_can_be_watched_without_a_gap()

@@ -45,6 +45,25 @@ public sealed class RequestQueueTests
     }
 
     [Test]
+    [Category("Long")]
+    public async Task Proposals_with_tokens_keep_their_order_when_a_snapshot_replaces_a_deposed_leaders_log()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, _ => new TestCounters(),
+            options => options with { Timeout = 3 * Limit, Raft = options.Raft with { KeptEntries = 0 } });
+        int deposed = await cluster.LeaderAsync();
+        cluster.Isolate(deposed);
+        Task<long>[] calls = [.. Enumerable.Range(0, 50).Select(
+            _ => cluster[deposed].ProposeAsync(TestCounters.Add(0, 1), Guid.NewGuid(), default))];
+        RaftNode<long> leader = cluster[await cluster.LeaderAsync()];
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => leader.ProposeAsync(TestCounters.Add(1, 1))));
+        await leader.TakeSnapshotAsync();
+        cluster.Rejoin(deposed);
+
+        Assert.That(await Task.WhenAll(calls), Is.EqualTo(Enumerable.Range(1, 50)));
+    }
+
+    [Test]
     public async Task Each_call_expires_at_its_own_deadline()
     {
         await using RaftTestCluster<long> cluster = await StartAsync(3);

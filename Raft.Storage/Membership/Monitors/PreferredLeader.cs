@@ -13,12 +13,13 @@ namespace Raft.Storage.LowLevel;
 /// reset once the node has led for ten minutes. Every node counts the doublings, because any of them may be the next
 /// leader.
 /// </remarks>
-internal sealed class PreferredLeader(MembershipContext context)
+internal sealed class PreferredLeader(MembershipContext context, LeadershipTransfer transfer)
 {
     private const int ProbationInElectionTimeouts = 3;
     private const int MaxDoublings = 7;
     private const long ResetMilliseconds = 10 * 60 * 1000;
 
+    private Task _transferring = Task.CompletedTask;
     private int _preferredId;
     private int _doublings;
     private long? _healthySince;
@@ -27,6 +28,9 @@ internal sealed class PreferredLeader(MembershipContext context)
 
     public void Check(RaftStatus status, long now)
     {
+        if (!_transferring.IsCompleted)
+            return;
+
         string address = context.Options.PreferredLeader;
 
         // After a node has lost its disk and rejoined, its old and its new id share the address for a while. The higher
@@ -82,7 +86,7 @@ internal sealed class PreferredLeader(MembershipContext context)
         context.Logger.LogInformation(
             "Transferring leadership to the preferred leader, node {NodeId} at {Address}",
             preferred.Id, preferred.Address);
-        context.Step(server => server.TransferLeadership(preferred.Id));
+        _transferring = transfer.TransferAsync(preferred.Id);
 
         // Assume that the transfer succeeds. If the next check finds another leader, the preferred node is treated as
         // having lost its leadership.
