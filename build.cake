@@ -78,6 +78,11 @@ Task("TokenBenchmark")
     .IsDependentOn("Build")
     .Does(() => Benchmarks($"tokens {PassedOn("rounds", "quick", "only")}"));
 
+Task("SubscriptionBenchmark")
+    .Description("Measures how long 10,000 subscriptions take to come and go; --rounds=N.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"subscriptions {PassedOn("rounds")}"));
+
 Task("Budget")
     .Description("Measures what one SET and one GET cost each process: processor time, system calls, allocations, bytes; --quick, --only=NAME.")
     .IsDependentOn("Build")

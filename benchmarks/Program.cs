@@ -11,9 +11,9 @@ using Benchmarks.StreamBenchmark;
 
 // The first argument selects a benchmark: "cluster" (against redis-server), "budget" (cost per request), "growth"
 // (scaling), "embedded" (RaftNode), "storage" (snapshots and restarts), "memory" (small values), "streams", "tokens"
-// (RAFT.ONCE), "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines). "bare-loop" and
-// "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to BenchmarkDotNet (--filter
-// '*Name*', --list flat).
+// (RAFT.ONCE), "subscriptions", "endurance" (memory over an hour) or "sockets" (epoll against System.IO.Pipelines).
+// "bare-loop" and "embedded-node" are child processes of "cluster" and "embedded". Anything else goes to
+// BenchmarkDotNet (--filter '*Name*', --list flat).
 try
 {
     if (args is ["cluster", .. string[] rest])
@@ -38,6 +38,8 @@ try
         return StorageBenchmark.Run(others);
     if (args is ["streams", .. string[] entries])
         return StreamBenchmark.Run(entries);
+    if (args is ["subscriptions", .. string[] rounds])
+        return SubscriptionBenchmark.Run(rounds);
     if (args is ["tokens", .. string[] writes])
         return TokenBenchmark.Run(writes);
 }

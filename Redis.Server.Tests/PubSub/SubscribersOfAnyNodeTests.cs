@@ -9,6 +9,12 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
 {
     private static readonly string[][] Kinds = [["SUBSCRIBE", "news"], ["PSUBSCRIBE", "n*"], ["SSUBSCRIBE", "news"]];
 
+    /// <summary>An earlier test's subscribers are counted until their nodes have reported them gone.</summary>
+    [SetUp]
+    public Task WaitForEarlierSubscribersAsync() => Eventually.TrueAsync("earlier subscribers to drop out", async () =>
+        await (await Cluster.LeaderAsync()).AskAsync(
+            "EVAL", "return redis.call('publish', 'news', '') + redis.call('spublish', 'news', '')", "0") == ":0");
+
     [Test]
     public async Task EachNode_DeliversToItsSubscribers_InLogOrder([Values("no", "yes")] string followerProxy)
     {
@@ -23,14 +29,14 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
                 Assert.That(await subscribers[^1].AskAsync(words), Does.Contain(":1]"));
             }
 
-            Assert.That(await node.AskAsync("PUBSUB", "NUMSUB", "news"), Is.EqualTo("[$news, :1]"),
-                "those of the node that is asked");
+            Assert.That(await node.AskAsync("PUBSUB", "NUMSUB", "news"),
+                Is.EqualTo($"[$news, :{subscribers.Count / Kinds.Length}]"), "those of all nodes");
         }
 
         Reply[] answers = await publisher.PipelineAsync([.. Enumerable.Range(0, 50).SelectMany(
             i => new Request[] { new("PUBLISH", "news", $"{i}"), new("SPUBLISH", "news", $"{i}") })]);
         Assert.That(answers.Select(ReplyText.Of),
-            Is.EqualTo(Enumerable.Repeat((string[])[":2", ":1"], 50).SelectMany(pair => pair)));
+            Is.EqualTo(Enumerable.Repeat((string[])[":6", ":3"], 50).SelectMany(pair => pair)));
         foreach (TestClient subscriber in subscribers)
         {
             Assert.That((await subscriber.ReadAsync(50)).Select(message => message.Elements[^1].AsString),
@@ -95,10 +101,10 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
             Assert.That(await subscribers[^1].AskAsync("SUBSCRIBE", "news"), Does.Contain(":1]"));
         }
 
-        Assert.That(await before.AskAsync("PUBLISH", "news", "before"), Is.EqualTo(":1"));
+        Assert.That(await before.AskAsync("PUBLISH", "news", "before"), Is.EqualTo(":3"));
         Assert.That(await before.AskAsync("RAFT.TRANSFER_LEADER"), Is.EqualTo("+OK"));
         TestNode after = await Cluster.LeaderAsync();
-        Assert.That(await after.AskAsync("PUBLISH", "news", "after"), Is.EqualTo(":1"));
+        Assert.That(await after.AskAsync("PUBLISH", "news", "after"), Is.EqualTo(":3"));
         foreach (TestClient subscriber in subscribers)
         {
             Assert.That((await subscriber.ReadAsync(2)).Select(ReplyText.Of),
@@ -200,7 +206,7 @@ internal sealed class SubscribersOfAnyNodeTests() : SharedCluster(3, "--notify-k
             Assert.That(ReplyText.Of(await subscriber.ReadAsync()), Is.EqualTo("[$subscribe, $news, :1]"));
         TestNode next = await Cluster.LeaderAsync();
         Assert.That(await next.AskAsync("GET", "published"), Is.EqualTo("$1"));
-        Assert.That(await next.AskAsync("PUBLISH", "news", "5"), Is.EqualTo(":1"));
+        Assert.That(await next.AskAsync("PUBLISH", "news", "5"), Is.EqualTo(":3"));
         foreach (TestClient subscriber in early)
         {
             Assert.That(ReplyText.Of(await subscriber.ReadAsync()), Is.EqualTo("[$message, $news, $5]"));

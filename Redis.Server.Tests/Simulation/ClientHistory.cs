@@ -76,9 +76,11 @@ internal sealed class ClientHistory
             foreach (Reply key in reply.Elements[1].Elements)
                 Cached.Remove(key.AsString);
         }
-        else if (Name[0] == Workload.Subscriber && reply.Elements is [{ AsString: "message" }, _, Reply message])
+        else if (Name[0] == Workload.Subscriber
+            && reply.Elements is [{ AsString: "message" or "pmessage" or "smessage" }, Reply topic, .., Reply message])
         {
-            Messages.Add(message.AsString);
+            if (topic.AsString == "news")
+                Messages.Add(message.AsString);
         }
         else
         {

@@ -109,8 +109,24 @@ internal sealed class GeneratedRun : IDisposable
         Settle();
         _history.Clients.ForEach(client => client.Close());
         _cluster.RunFor(CleanUpTime + (2 * MonitorInterval));
+        CheckSubscriberCounts();
         CheckLogIsQuiet();
         CheckNoFalseDamage();
+    }
+
+    /// <summary>At rest, the replicated counts are those of the clients that are subscribed.</summary>
+    private void CheckSubscriberCounts()
+    {
+        Channels[] nodes = [.. _cluster.Members.Select(node => node.Server.Context.Channels)];
+        SubscriberCounts counts = _cluster.Leader.Server.Context.SubscriberCounts;
+        foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
+        {
+            foreach (byte[] name in nodes.SelectMany(node => node.NamesOf(kind)).Concat(counts.NamesOf(kind)))
+            {
+                if (counts.SubscribersOf(kind, name) != nodes.Sum(node => node.SubscribersOf(kind, name)))
+                    throw new SimulationException("subscribers", $"the count of {kind} {Request.Quote(name)} is wrong");
+            }
+        }
     }
 
     private void CheckNoFalseDamage()
@@ -174,6 +190,7 @@ internal sealed class GeneratedRun : IDisposable
             || _cluster.Members.Any(node => node.AppliedIndex < committed || node.Damage.IsPresent)
             || _clients.Open.Any(client => client.Pending is { MayBlockForever: false }));
 
+        CheckSubscriberCounts();
         _history.SettledIndex = committed;
         _history.OpenWhenSettled.AddRange(_clients.Open);
         foreach (ClientHistory client in _history.OpenWhenSettled)

@@ -90,7 +90,8 @@ internal sealed class Workload
     /// <summary>The next requests of a client.</summary>
     public Request[] Next(string client) => client[0] switch
     {
-        Subscriber => [],
+        Subscriber => Lines([.. Enumerable.Range(0, _random.Next(3)).Select(_ => Pick("SUBSCRIBE other",
+            "UNSUBSCRIBE other", "PSUBSCRIBE o*", "PUNSUBSCRIBE", "SSUBSCRIBE other", "SUNSUBSCRIBE"))]),
         Tracker => Lines($"GET {Key()}"),
         Administrator => Lines(Pick(Grant, Grant, Grant, $"{Grant} -@write",
             $"{Grant} -get -incr -blpop", $"ACL DELUSER {RestrictedUser}")),
@@ -103,7 +104,7 @@ internal sealed class Workload
     private static Request[] Lines(params string[] lines) =>
         Array.ConvertAll(lines, line => new Request(line.Split(' ')));
 
-    private static Request[] Sample(CommandFamily family, int pool) =>
+    public static Request[] Sample(CommandFamily family, int pool) =>
         [.. Gen.ArrayOf(family.RequestsFor(OracleRelease.Redis88), PoolSize).Sample(1, new Rnd((ulong)pool + 1), 100)[0]
             .Where(IsCheap)];
 
@@ -167,7 +168,13 @@ internal sealed class Workload
 
     private Request[] Cardinality() => Lines(Pick($"PFADD hl e{++_counter}", "PFCOUNT hl"));
 
-    private Request[] Publishing() => Lines($"PUBLISH news m{++_counter}");
+    private Request[] Publishing() => _random.Next(6) switch
+    {
+        0 => [new("EVAL", "return redis.call('incrby', KEYS[1], redis.call(ARGV[1], 'other', ARGV[2]))", "1", "n1",
+            Pick("publish", "spublish"), $"m{++_counter}")],
+        1 => Lines($"RAFT.ONCE k{++_counter} PUBLISH other m"),
+        _ => Lines($"PUBLISH news m{++_counter}"),
+    };
 
     private Request[] Queues() => Lines(_random.Next(12) switch
     {

@@ -89,6 +89,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     public void Complete(RequestStream stream, Action<RespWriter> write) =>
         Post(() => _responder.Complete(stream, write));
 
+    public void CompleteNow(RequestStream stream, Action<RespWriter> write) => _responder.Complete(stream, write);
+
     /// <summary>
     /// Runs an action once the replies of the current work item have been sent. The action is posted twice, so that it
     /// also runs after any replies that the current item posts later.

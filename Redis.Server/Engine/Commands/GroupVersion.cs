@@ -139,6 +139,9 @@ internal static class GroupVersion
     /// </summary>
     public const int AgreedLocalReplies = 4;
 
+    /// <summary>The numbers of subscribers are replicated (<see cref="Engine.SubscriberCounts"/>).</summary>
+    public const int SubscriberCounts = 5;
+
     /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
     public const int Reports = 3;
 

@@ -96,6 +96,12 @@ internal static class EntryPayload
     /// </summary>
     public const byte ResumedWithToken = 33;
 
+    /// <summary>
+    /// A node's numbers of subscribers (<see cref="SubscribersPayload"/>). Requires
+    /// <see cref="GroupVersion.SubscriberCounts"/>.
+    /// </summary>
+    public const byte Subscribers = 38;
+
     /// <summary>The complete payload of a <see cref="Tick"/> entry.</summary>
     public static readonly byte[] TickBytes = [Tick];
 

@@ -26,8 +26,10 @@ internal static class EngineState
         [
             new BlockedClientsPart(context.Databases.Blocked), context.Scripts.Cache, context.Scripts.Libraries,
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
-            context.ReplicatedWatches,
+            context.ReplicatedWatches, context.SubscriberCounts,
         ];
+        context.EntryKinds.Add(
+            EntryPayload.Subscribers, new EntryKind(context.SubscriberCounts.Apply, SubscribersPayload.IsQuick));
         extend?.Invoke(context);
 
         // Restoring users notifies the node's connections, so users come last, when the rest of the state is already

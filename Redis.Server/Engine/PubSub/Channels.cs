@@ -4,8 +4,8 @@ namespace Redis.Server.Engine;
 internal delegate void ChannelMessage(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message);
 
 /// <summary>
-/// Tracks the subscriptions of this node's clients and delivers messages to them. Subscriptions are node-local, not
-/// replicated. Apply thread only.
+/// Tracks the subscriptions of this node's clients and delivers messages to them. Subscriptions are node-local; only
+/// their numbers are replicated (<see cref="SubscriberCounts"/>). Apply thread only.
 /// </summary>
 internal sealed class Channels
 {
@@ -21,14 +21,28 @@ internal sealed class Channels
     /// <summary>Forwards each PUBLISH to the other shard groups.</summary>
     public ChannelMessage? ForwardToOtherGroups { get; set; }
 
+    /// <summary>The id under which this node's subscribers are counted; 0 outside a cluster.</summary>
+    public Func<int> NodeId { get; set; } = static () => 0;
+
+    /// <summary>Called when a topic has gained or lost a subscriber.</summary>
+    public Action<Topic>? Changed { get; set; }
+
+    /// <summary>All topics that have subscribers.</summary>
+    public IEnumerable<Topic> Topics =>
+        Enum.GetValues<SubscriptionKind>().SelectMany(NamesOf, static (kind, name) => new Topic(kind, name));
+
+    /// <summary>The bytes that <see cref="Topics"/> take in a <see cref="SubscribersPayload"/>.</summary>
+    public long ReportBytes { get; private set; }
+
     /// <summary>Whether there are no subscriptions of any kind.</summary>
     public bool IsEmpty => _tables[0].Count + _tables[1].Count + _tables[2].Count == 0;
 
     /// <summary>The number of channels, patterns or shard channels that have subscribers.</summary>
     public int Count(SubscriptionKind kind) => _tables[(int)kind].Count;
 
-    /// <summary>The name at <paramref name="index"/> among the subscribed names of one kind.</summary>
-    public byte[] NameAt(SubscriptionKind kind, int index) => _tables[(int)kind].KeyArrayAt(index);
+    /// <summary>The subscribed names of one kind.</summary>
+    public IEnumerable<byte[]> NamesOf(SubscriptionKind kind) =>
+        Enumerable.Range(0, Count(kind)).Select(_tables[(int)kind].KeyArrayAt);
 
     /// <summary>The number of subscribers of one channel or pattern.</summary>
     public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name)
@@ -42,10 +56,16 @@ internal sealed class Channels
     {
         if (!subscriber.Subscriptions.Add(kind, name))
             return;
-        ref HashSet<ISubscriber> subscribers = ref _tables[(int)kind].GetOrAdd(name, out bool existed);
+        Dict<HashSet<ISubscriber>> table = _tables[(int)kind];
+        int index = table.GetOrAddIndex(name, out bool existed);
         if (!existed)
-            subscribers = [];
-        subscribers.Add(subscriber);
+        {
+            table.ValueAt(index) = [];
+            ReportBytes += SubscribersPayload.TopicOverhead + name.Length;
+        }
+
+        table.ValueAt(index).Add(subscriber);
+        Changed?.Invoke(new Topic(kind, table.KeyArrayAt(index)));
     }
 
     /// <summary>Removes a subscription, if the client has it.</summary>
@@ -57,8 +77,12 @@ internal sealed class Channels
         int index = table.IndexOf(name);
         HashSet<ISubscriber> subscribers = table.ValueAt(index);
         subscribers.Remove(subscriber);
+        Changed?.Invoke(new Topic(kind, table.KeyArrayAt(index)));
         if (subscribers.Count == 0)
+        {
             table.RemoveAt(index);
+            ReportBytes -= SubscribersPayload.TopicOverhead + name.Length;
+        }
     }
 
     /// <summary>Removes all subscriptions of a client, on RESET or disconnect.</summary>

@@ -10,5 +10,8 @@ internal static class PubSubParts
     {
         /// <summary>This node's subscriptions, to which PUBLISH delivers.</summary>
         public Channels Channels => context.Parts.Get(static _ => new Channels());
+
+        /// <summary>The replicated numbers of all nodes' subscribers.</summary>
+        public SubscriberCounts SubscriberCounts => context.Parts.Get(static _ => new SubscriberCounts());
     }
 }

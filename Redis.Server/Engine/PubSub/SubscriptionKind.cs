@@ -12,3 +12,11 @@ internal enum SubscriptionKind
     /// <summary>SSUBSCRIBE: one shard channel. Shard channels have a separate namespace.</summary>
     ShardChannel,
 }
+
+/// <summary>What a client can subscribe to: a channel, a pattern or a shard channel. Compared by value.</summary>
+internal readonly record struct Topic(SubscriptionKind Kind, byte[] Name)
+{
+    public bool Equals(Topic other) => Kind == other.Kind && Name.AsSpan().SequenceEqual(other.Name);
+
+    public override int GetHashCode() => (int)SipHash.Hash(Name) + (int)Kind;
+}

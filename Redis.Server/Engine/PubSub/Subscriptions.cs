@@ -26,6 +26,8 @@ internal sealed class Subscriptions
     /// <summary>The number of subscriptions of one kind.</summary>
     public int Count(SubscriptionKind kind) => _names[(int)kind]?.Count ?? 0;
 
+    public bool Contains(Topic topic) => _names[(int)topic.Kind]?.Contains(topic.Name) == true;
+
     /// <summary>Returns a copy of the subscribed names of one kind.</summary>
     public byte[][] NamesOf(SubscriptionKind kind)
     {

@@ -50,9 +50,8 @@ internal sealed class ClientServices
 
     public required Channels Channels { get; init; }
 
-    /// <summary>Delays new subscriptions until this node has caught up with the log.</summary>
-    public SubscriptionBarrier SubscriptionBarrier =>
-        field ??= new SubscriptionBarrier(Host.ApplyLoop, Host.Consensus, () => Options.Raft.ProxyResponseTimeout);
+    /// <summary>Delays changes of subscriptions until the log counts them.</summary>
+    public SubscriptionBarrier SubscriptionBarrier => field ??= new SubscriptionBarrier(Host, Context, Options.Raft);
 
     public required Scripts Scripts { get; init; }
 

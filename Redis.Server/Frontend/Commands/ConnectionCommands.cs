@@ -251,7 +251,22 @@ internal static class ConnectionCommands
         reply.EmptyArray();
     }
 
-    private static void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
+    /// <summary>Handles RESET. As with UNSUBSCRIBE, the reply waits until no node counts the client any more.</summary>
+    private static bool Reset(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        SubscriptionBarrier barrier = client.Services.SubscriptionBarrier;
+        if (!barrier.DelaysUnsubscribing(client) || client.Services.Scripts.Monitor.BusyError is not null)
+        {
+            ResetNow(client, reply);
+            return true;
+        }
+
+        client.ApplySide.EndPushes();
+        barrier.Add(new SubscriptionChange(client, writer => ResetNow(client, writer)));
+        return false;
+    }
+
+    private static void ResetNow(ClientConnection client, RespWriter reply)
     {
         client.Transaction.Close();
         if (client.Requests.Watches is { } watches)

@@ -95,6 +95,9 @@ internal sealed class LocalCommand : Command
     /// <summary>Whether it runs immediately between MULTI and EXEC instead of being queued.</summary>
     public bool IsNeverQueued { get; init; }
 
+    /// <summary>For SUBSCRIBE, UNSUBSCRIBE and their variants: what the command changes. Otherwise null.</summary>
+    public (SubscriptionKind Kind, bool Subscribes)? Subscription { get; init; }
+
     /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }
 }

@@ -52,7 +52,9 @@ internal static class MemoryCommands
     private static void Purge(ClientServices services, CommandArgs args, RespWriter reply)
     {
         // Collect garbage on a pool thread, so that the reply does not wait for the collection.
-        _ = Task.Run(() => GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true));
+        Platform.Queue(
+            static generation => GC.Collect(generation, GCCollectionMode.Aggressive, blocking: true, compacting: true),
+            GC.MaxGeneration);
         reply.Ok();
     }
 

@@ -1,6 +1,9 @@
 namespace Redis.Server.Frontend;
 
-/// <summary>PUBSUB and its subcommands, which cover the subscribers of this node only.</summary>
+/// <summary>
+/// PUBSUB and its subcommands. They add the other nodes' <see cref="SubscriberCounts"/> to this node's subscribers. A
+/// script gets the leader's reply.
+/// </summary>
 internal static class PubSubCommands
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.Loading | CommandFlags.Stale;
@@ -11,7 +14,7 @@ internal static class PubSubCommands
         [
             Row("channels", -2, (services, args, reply) => List(services, args, reply, SubscriptionKind.Channel)),
             Row("numpat", 2,
-                (services, _, reply) => reply.Integer(services.Channels.Count(SubscriptionKind.Pattern))),
+                (services, _, reply) => reply.Integer(NamesOf(services, SubscriptionKind.Pattern).Count())),
             Row("numsub", -2,
                 (services, args, reply) => CountSubscribers(services, args, reply, SubscriptionKind.Channel)),
             Row("shardchannels", -2,
@@ -21,6 +24,16 @@ internal static class PubSubCommands
             HelpSubcommand.Create("PUBSUB"),
         ]),
     ];
+
+    /// <summary>Whether the command needs a read barrier, to see what other nodes have confirmed.</summary>
+    public static bool ReadsCounts(Command command) => command.Container == Rows[0] && command.Has(Flags);
+
+    private static IEnumerable<byte[]> NamesOf(ClientServices services, SubscriptionKind kind) =>
+        services.Channels.NamesOf(kind).Concat(services.Context.SubscriberCounts.NamesOf(kind).Where(
+            name => services.Channels.SubscribersOf(kind, name) == 0 && CountElsewhere(services, kind, name) > 0));
+
+    private static int CountElsewhere(ClientServices services, SubscriptionKind kind, ReadOnlySpan<byte> name) =>
+        services.Context.SubscriberCounts.SubscribersOf(kind, name, exceptNode: services.Host.Self.NodeId);
 
     private static LocalCommand Row(string name, int arity, NodeReplyHandler run) =>
         LocalCommand.ClientIndependent(name, arity, Flags, AclCategories.None, run, allowsPipelining: true);
@@ -34,12 +47,10 @@ internal static class PubSubCommands
             return;
         }
 
-        Channels channels = services.Channels;
         int place = reply.BeginDeferred();
         int found = 0;
-        for (int i = 0; i < channels.Count(kind); i++)
+        foreach (byte[] name in NamesOf(services, kind))
         {
-            byte[] name = channels.NameAt(kind, i);
             if (args.Count == 2 || Glob.Matches(args[2], name))
             {
                 reply.BulkString(name);
@@ -57,7 +68,7 @@ internal static class PubSubCommands
         for (int i = 2; i < args.Count; i++)
         {
             reply.BulkString(args[i]);
-            reply.Integer(services.Channels.SubscribersOf(kind, args[i]));
+            reply.Integer(services.Channels.SubscribersOf(kind, args[i]) + CountElsewhere(services, kind, args[i]));
         }
     }
 }

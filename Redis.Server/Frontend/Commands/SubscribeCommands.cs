@@ -20,14 +20,14 @@ internal static class SubscribeCommands
     ];
 
     /// <summary>
-    /// Creates a subscribe command. Published messages arrive through the Raft log, so a lagging node would deliver
-    /// messages from before the subscription. The subscription and its reply therefore wait until the node has caught
-    /// up.
+    /// Creates a subscribe command. Published messages arrive through the Raft log, so the subscription and its reply
+    /// wait for their position in the log (<see cref="SubscriptionBarrier"/>).
     /// </summary>
     private static LocalCommand SubscribeRow(string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
-            (client, args, reply) => Begin(client, args, reply, kind), keys)
+            (client, args, reply) => Begin(client, NamesIn(args), reply, kind), keys)
         {
+            Subscription = (kind, true),
             IsForbiddenInMulti = true,
             IsAllowedToSubscribers = true,
             Traits = CommandTraits.TakesChannels
@@ -36,13 +36,26 @@ internal static class SubscribeCommands
 
     private static LocalCommand UnsubscribeRow(
         string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
-        new(name, -1, Flags, AclCategories.None, (client, args, reply) => End(client, args, reply, kind), keys)
-        { IsAllowedToSubscribers = true };
+        new(name, -1, Flags, AclCategories.None,
+            (client, args, reply) => End(client, NamesIn(args), reply, kind, mayWait: true), keys)
+        {
+            Subscription = (kind, false),
+            IsAllowedToSubscribers = true,
+            InTransaction = (client, args, reply) => End(client, NamesIn(args), reply, kind, mayWait: false),
+        };
+
+    private static byte[][] NamesIn(CommandArgs args)
+    {
+        byte[][] names = new byte[args.Count - 1][];
+        for (int i = 0; i < names.Length; i++)
+            names[i] = args[i + 1].ToArray();
+        return names;
+    }
 
     /// <summary>
     /// Handles a subscribe command. Returns true if it has replied, and false if the reply is deferred.
     /// </summary>
-    private static bool Begin(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)
+    private static bool Begin(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
         // A node outside a cluster refuses, except on a port that a module has added (the Sentinel port).
         if (client.Services.Host.Admission.State is (NodeState.Uninitialized or NodeState.Joining)
@@ -52,9 +65,6 @@ internal static class SubscribeCommands
             return true;
         }
 
-        byte[][] names = new byte[args.Count - 1][];
-        for (int i = 0; i < names.Length; i++)
-            names[i] = args[i + 1].ToArray();
         if (kind == SubscriptionKind.ShardChannel
             && client.Services.Context.Slots?.RefusalOfChannels(names) is { } refusal)
         {
@@ -69,14 +79,67 @@ internal static class SubscribeCommands
             return true;
         }
 
-        client.Services.SubscriptionBarrier.Add(client, writer =>
+        SubscriptionChange? passed = client.Services.SubscriptionBarrier.PassedFor(client);
+        if (passed is null && TryDefer(client, writer => Begin(client, names, writer, kind)))
+            return false;
+
+        if (passed is null)
+            reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
+        else if (passed.Refusal is { } failure)
+            reply.Raw(failure);
+        else if (RecheckPermissions(client, names, kind) is { } error)
+            reply.Error(error);
+        else
+            WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
+
+        return true;
+    }
+
+    /// <summary>
+    /// Makes the running request wait at the barrier, together with the changes of subscriptions that are pipelined
+    /// after it. Returns false if the running request subscribes to more than this node can report.
+    /// </summary>
+    private static bool TryDefer(ClientConnection client, Action<RespWriter> run)
+    {
+        SubscriptionBarrier barrier = client.Services.SubscriptionBarrier;
+        SubscriptionChange change = new(client, run);
+        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        long capacity = barrier.Reporter.Capacity;
+        for (long number = client.Requests.Head!.Number; number <= client.Requests.LastPublished; number++)
         {
-            if (RecheckPermissions(client, names, kind) is { } error)
-                writer.Error(error);
+            ClientRequest request = client.Requests[number];
+            if (request is not { Kind: RequestKind.Local, Command: LocalCommand { Subscription: var (kind, adds) } })
+                break;
+
+            parser.Parse(request.Payload.Span, out _);
+            byte[][] names = NamesIn(parser.Args(request.Payload.Span));
+            if (adds && (capacity -= names.Sum(static name => name.LongLength + SubscribersPayload.TopicOverhead)) < 0)
+                break;
+
+            AddIntents(change, names, kind, adds);
+            change.Through = number;
+        }
+
+        if (change.Through > 0)
+            barrier.Add(change);
+
+        return change.Through > 0;
+    }
+
+    private static void AddIntents(SubscriptionChange change, byte[][] names, SubscriptionKind kind, bool subscribes)
+    {
+        Subscriptions current = change.Client.ApplySide.Subscriptions;
+        if (names.Length == 0)
+            names = [.. current.NamesOf(kind), .. change.Intents.Keys.Select(static topic => topic.Name)];
+
+        change.Subscribes |= subscribes;
+        foreach (Topic topic in names.Select(name => new Topic(kind, name)))
+        {
+            if (subscribes || current.Contains(topic))
+                change.Intents[topic] = subscribes;
             else
-                WriteUnmuted(client, writer, () => Subscribe(client, names, writer, kind));
-        });
-        return false;
+                change.Intents.Remove(topic);
+        }
     }
 
     /// <summary>
@@ -98,11 +161,19 @@ internal static class SubscribeCommands
         return "NOPERM No permissions to access a channel";
     }
 
-    private static bool End(ClientConnection client, CommandArgs args, RespWriter reply, SubscriptionKind kind)
+    /// <summary>
+    /// Handles an unsubscribe command. Returns true if it has replied, and false if the reply is deferred.
+    /// </summary>
+    private static bool End(
+        ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind, bool mayWait)
     {
-        byte[][] names = new byte[args.Count - 1][];
-        for (int i = 0; i < names.Length; i++)
-            names[i] = args[i + 1].ToArray();
+        SubscriptionBarrier barrier = client.Services.SubscriptionBarrier;
+        if (mayWait && barrier.DelaysUnsubscribing(client) && barrier.PassedFor(client) is null
+            && TryDefer(client, writer => End(client, names, writer, kind, mayWait: false)))
+        {
+            return false;
+        }
+
         WriteUnmuted(client, reply, () => Unsubscribe(client, names, reply, kind));
         return true;
     }

@@ -42,6 +42,9 @@ internal interface IApplyLoop
     /// </summary>
     void Complete(RequestStream stream, Action<RespWriter> write);
 
+    /// <summary>Like <see cref="Complete"/>, but at once. Apply thread only, and never within a command.</summary>
+    void CompleteNow(RequestStream stream, Action<RespWriter> write);
+
     /// <summary>
     /// Sends a push message to a client. If a request of that client is running, the message follows its reply, or
     /// precedes it if <paramref name="isAhead"/> is set. Apply thread only.

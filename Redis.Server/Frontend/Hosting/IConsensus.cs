@@ -24,6 +24,9 @@ internal interface IConsensus : IPeerReceiver
     /// <summary>The leader's address; null if no leader is known.</summary>
     string? LeaderAddress { get; }
 
+    /// <summary>Identifies this run of the node's process; 0 until Raft has started.</summary>
+    long Session { get; }
+
     ReplicaCounters Counters { get; }
 
     /// <summary>The number of uncommitted entries whose outcome a caller on this node is waiting for.</summary>

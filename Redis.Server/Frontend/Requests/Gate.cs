@@ -171,7 +171,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
         bool needsCurrentState =
             (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && services.ReplicatesUsers)
-            || (!needsAuth && MayLackMemory(command));
+            || (!needsAuth && (MayLackMemory(command) || PubSubCommands.ReadsCounts(command)));
         if (needsCurrentState && Barrier.TryRequest())
             return false;
 

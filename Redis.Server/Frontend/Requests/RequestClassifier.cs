@@ -106,7 +106,9 @@ internal sealed class RequestClassifier(ClientServices services, ClientConnectio
         {
             (command as LocalCommand)?.OnArrival?.Invoke(client, args);
             pipeline.Stage(RequestKind.Local, command, frame);
-            if (command is not LocalCommand { AllowsPipelining: true })
+            if (command is LocalCommand { Subscription: not null })
+                pipeline.HoldBackAllButSubscriptions();
+            else if (command is not LocalCommand { AllowsPipelining: true })
                 pipeline.DrainAfterThis();
         }
         else if (command is ScriptCommand script)

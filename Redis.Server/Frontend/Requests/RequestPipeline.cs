@@ -35,6 +35,9 @@ internal sealed class RequestPipeline
     private long _bytesAnswered;
     private bool _mustDrain;
 
+    // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
+    private long _lastSubscription;
+
     // Later writes must wait until the request with this number is answered (see HoldBackWrites).
     private long _writesWaitFor;
     private volatile bool _isPaused;
@@ -144,6 +147,12 @@ internal sealed class RequestPipeline
     /// read, but may turn out to write. Later reads can still be staged.
     /// </summary>
     public void HoldBackWrites() => _writesWaitFor = _requests.LastStaged;
+
+    /// <summary>
+    /// Like <see cref="DrainAfterThis"/>, for a request that changes subscriptions. More such requests can still be
+    /// staged, so that they share a log entry.
+    /// </summary>
+    public void HoldBackAllButSubscriptions() => _lastSubscription = _requests.LastStaged;
 
     /// <summary>Waits until the next batch may be staged.</summary>
     public async ValueTask WaitAsync()
@@ -268,8 +277,9 @@ internal sealed class RequestPipeline
         return false;
     }
 
-    /// <summary>Whether a request may have to wait: for routing, for an earlier FCALL, or for a pause.</summary>
-    private bool MayHoldRequests() => _route is not null || _writesWaitFor > _requests.LastAnswered || IsAnyPauseActive;
+    /// <summary>Whether a request may have to wait: for routing, for an earlier request, or for a pause.</summary>
+    private bool MayHoldRequests() =>
+        _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered || IsAnyPauseActive;
 
     private bool IsAnyPauseActive =>
         _services.ClientPause.Kind != PauseKind.None || _services.Host.ElectionPause.IsActive;
@@ -280,6 +290,12 @@ internal sealed class RequestPipeline
     /// </summary>
     private bool TryStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
+        if (_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })
+        {
+            _mustDrain = true;
+            return false;
+        }
+
         if (_route is not null && !_route.TryEnter(args, IsEmpty))
         {
             _mustDrain = true;

@@ -2,85 +2,177 @@ using Raft.Storage;
 
 namespace Redis.Server.Frontend;
 
-/// <summary>
-/// Delays each pub/sub subscription until a read barrier has passed, that is, until this node has applied everything
-/// that was committed when the client subscribed. Messages are log entries, so a lagging node would otherwise deliver
-/// messages that were published before the subscription. During an election a client waits for up to
-/// raft.proxy-response-timeout. Apply thread only, unless stated otherwise.
-/// </summary>
-internal sealed class SubscriptionBarrier(IApplyLoop applyLoop, IConsensus consensus, Func<TimeSpan> timeout)
+/// <summary>Consecutive requests of one client that change its subscriptions, and wait together.</summary>
+/// <param name="client">The sender.</param>
+/// <param name="run">Runs the first of the requests, and writes its reply.</param>
+internal sealed class SubscriptionChange(ClientConnection client, Action<RespWriter> run)
 {
-    // The subscriptions that wait for the next barrier to be requested.
-    private readonly List<PendingSubscription> _waiting = [];
+    public ClientConnection Client => client;
 
-    // The subscriptions that the barrier in flight covers.
-    private readonly List<PendingSubscription> _inBarrier = [];
+    public Action<RespWriter> Run => run;
 
-    private volatile bool _isAnyWaiting;
+    /// <summary>Whether the client will be subscribed to each topic after the requests.</summary>
+    public Dictionary<Topic, bool> Intents { get; } = [];
 
-    /// <summary>Calls <paramref name="subscribe"/>, which writes the reply, when the subscription can begin.</summary>
-    public void Add(ClientConnection client, Action<RespWriter> subscribe)
+    /// <summary>The sequence number of the last of the requests.</summary>
+    public long Through { get; set; }
+
+    /// <summary>Whether one of the requests subscribes. The others also succeed without a leader.</summary>
+    public bool Subscribes { get; set; }
+
+    public long Deadline { get; set; }
+
+    /// <summary>The reply to the requests that subscribe, if the wait has failed.</summary>
+    public byte[]? Refusal { get; set; }
+}
+
+/// <summary>
+/// Gives each change of subscriptions a position in the log: it takes effect, and is confirmed, directly after the
+/// entry that counts it (<see cref="SubscriberReporter"/>). Messages are log entries too, so a subscriber receives
+/// exactly those that count it, and none from before its subscription. While older members prevent such entries, a read
+/// barrier takes their place. During an election a client waits for up to raft.proxy-response-timeout. Apply thread
+/// only, unless stated otherwise.
+/// </summary>
+internal sealed class SubscriptionBarrier
+{
+    private readonly IServerHost _host;
+    private readonly Channels _channels;
+    private readonly RaftSection _options;
+    private readonly StallTimer _cutOffTimer = new(Platform.Time);
+
+    // All unanswered changes, and those among them that no entry or barrier in flight covers.
+    private readonly HashSet<SubscriptionChange> _pending = [];
+    private List<SubscriptionChange> _waiting = [];
+    private SubscriptionChange? _passing;
+    private bool _isSubmitPosted;
+
+    // After a failure the next attempt waits for a tick, because a leader may refuse it again at once.
+    private bool _hasFailed;
+    private volatile bool _isAnyPending;
+    private volatile bool _isTickPosted;
+
+    public SubscriptionBarrier(IServerHost host, CommandContext context, RaftSection options)
     {
-        _waiting.Add(
-            new PendingSubscription(client, subscribe, Platform.TickCount + (long)timeout().TotalMilliseconds));
-        _isAnyWaiting = true;
-        RequestBarrier();
+        (_host, _channels, _options) = (host, context.Channels, options);
+        Reporter = new SubscriberReporter(host, _channels, context.SubscriberCounts);
+        context.VersionRaised += SubmitSoon;
+        _channels.NodeId = () => host.Self.NodeId;
+        _channels.Changed = topic =>
+        {
+            Reporter.OnChanged(topic);
+            SubmitSoon();
+        };
     }
 
-    /// <summary>
-    /// Retries the barrier, and fails clients that have left or timed out. Called periodically from any thread.
-    /// </summary>
+    public SubscriberReporter Reporter { get; }
+
+    private bool HasLeader => _host.Consensus.State.Leader != 0;
+
+    /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
+    public bool DelaysUnsubscribing(ClientConnection client) =>
+        client.ApplySide.Subscriptions.Total > 0 && client.Session.ModulePort is null && Reporter.IsSupported
+            && HasLeader;
+
+    /// <summary>The change that includes the client's running request, if its wait has just ended; else null.</summary>
+    public SubscriptionChange? PassedFor(ClientConnection client) =>
+        _passing is { } change && change.Client == client && client.Requests.Head!.Number <= change.Through
+            ? change : null;
+
+    /// <summary>Makes a change wait. The reply to its first request must be deferred.</summary>
+    public void Add(SubscriptionChange change)
+    {
+        change.Deadline = Platform.TickCount + (long)_options.ProxyResponseTimeout.TotalMilliseconds;
+        Reporter.AddIntents(change.Client.ApplySide, change.Intents);
+        _pending.Add(change);
+        _waiting.Add(change);
+        _isAnyPending = true;
+        SubmitSoon();
+    }
+
+    /// <summary>Enforces deadlines, and repeats what has failed. Called periodically from any thread.</summary>
     public void OnTick()
     {
-        if (_isAnyWaiting)
+        // The subscribers of a node that is cut off get no messages. Disconnecting them lets them try another node.
+        bool missesMessages = !_channels.IsEmpty && (!_host.Replica.ReachesLeader || _host.Admission.IsDiverged);
+        if (_cutOffTimer.HasExpired(missesMessages ? 1 : 0, _options.ProxyResponseTimeout))
+            _host.ApplyLoop.Post(_channels.DisconnectAll);
+
+        if (!_isTickPosted && (_isAnyPending || !Reporter.IsIdle))
         {
-            applyLoop.Post(() =>
-            {
-                _waiting.RemoveAll(TryFail);
-                _inBarrier.RemoveAll(TryFail);
-                RequestBarrier();
-            });
+            _isTickPosted = true;
+            _host.ApplyLoop.Post(Reconcile);
         }
     }
 
-    /// <summary>Starts a barrier for all waiting subscriptions, unless a barrier is already in flight.</summary>
-    private void RequestBarrier()
+    private void Reconcile()
     {
-        if (_inBarrier.Count == 0 && _waiting.Count > 0 && consensus.ReadBarrier(OnBarrierPassed))
+        _isTickPosted = false;
+        _hasFailed = false;
+        long now = Platform.TickCount;
+        foreach (SubscriptionChange change in _pending.ToArray())
         {
-            _inBarrier.AddRange(_waiting);
-            _waiting.Clear();
+            if (change.Client.Requests.HasInputEnded)
+                Finish(change, refusal: []);
+            else if (now >= change.Deadline || !(change.Subscribes || HasLeader))
+                Finish(change, _host.Consensus.RefusalUnlessLeader() ?? Admission.NoLeader);
         }
 
-        _isAnyWaiting = _inBarrier.Count + _waiting.Count > 0;
+        _waiting.RemoveAll(change => !_pending.Contains(change));
+        Submit();
+        Reporter.DropSilentNodes();
     }
 
-    private void OnBarrierPassed(bool isCaughtUp)
+    /// <summary>Submits after the work that is already queued, whose changes then share the entry.</summary>
+    private void SubmitSoon()
     {
-        if (isCaughtUp)
-            _inBarrier.ForEach(pending => applyLoop.Complete(pending.Client.Requests, pending.Subscribe));
-        else
-            _waiting.InsertRange(0, _inBarrier); // there is no leader; the next periodic call retries
-
-        _inBarrier.Clear();
-        if (isCaughtUp)
-            RequestBarrier();
+        if (!_isSubmitPosted)
+        {
+            _isSubmitPosted = true;
+            _host.ApplyLoop.Post(Submit);
+        }
     }
 
-    /// <summary>
-    /// Ends a subscription request if its client has left or the request has timed out. Only a timeout gets an error
-    /// reply. Returns whether the request was ended.
-    /// </summary>
-    private bool TryFail(PendingSubscription pending)
+    private void Submit()
     {
-        if (!pending.Client.Requests.HasInputEnded && Platform.TickCount < pending.Deadline)
-            return false;
+        _isSubmitPosted = false;
+        if (_hasFailed)
+            return;
 
-        applyLoop.Complete(pending.Client.Requests, reply =>
-            reply.Raw(
-                pending.Client.Requests.HasInputEnded ? [] : consensus.RefusalUnlessLeader() ?? Admission.NoLeader));
-        return true;
+        // A read barrier does not suffice if the group version has been raised by the time that it passes.
+        List<SubscriptionChange> batch = _waiting;
+        bool isSubmitted = Reporter.IsSupported
+            ? Reporter.TryReport(isAwaited: batch.Count > 0, isAccepted => OnEnded(batch, isAccepted))
+            : batch.Count > 0
+                && _host.Consensus.ReadBarrier(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+        if (isSubmitted)
+            _waiting = [];
     }
 
-    private sealed record PendingSubscription(ClientConnection Client, Action<RespWriter> Subscribe, long Deadline);
+    private void OnEnded(List<SubscriptionChange> batch, bool hasPassed)
+    {
+        _hasFailed |= !hasPassed;
+        foreach (SubscriptionChange change in batch)
+        {
+            if (hasPassed || !change.Subscribes)
+                Finish(change, refusal: null);
+            else
+                _waiting.Add(change);
+        }
+
+        SubmitSoon();
+    }
+
+    /// <summary>Runs the requests of a change, unless they have been answered already.</summary>
+    private void Finish(SubscriptionChange change, byte[]? refusal)
+    {
+        if (!_pending.Remove(change))
+            return;
+
+        _isAnyPending = _pending.Count > 0;
+        Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
+        change.Refusal = refusal;
+        _passing = change;
+        _host.ApplyLoop.CompleteNow(change.Client.Requests, change.Run);
+        _passing = null;
+    }
 }

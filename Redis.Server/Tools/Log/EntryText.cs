@@ -52,6 +52,7 @@ internal sealed class EntryText(string command, byte[] text)
         EntryPayload.Unblock or EntryPayload.SessionEnded => "(blocked clients)",
         EntryPayload.Options or EntryPayload.GroupOptions => "(options)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
+        EntryPayload.Subscribers => "(subscribers)",
         EntryPayload.Version => "(group version)",
         EntryPayload.Source => "(replication from a Redis)",
         EntryPayload.Feed => "(replication to replicas)",

@@ -1,0 +1,163 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The replicated number of subscribers of each channel and pattern, by node. A script or a stored reply that saw its
+/// own node's subscribers would make the replicas diverge, so each node reports its counts through the log
+/// (<see cref="SubscribersPayload"/>). Apply thread only, unless stated otherwise.
+/// </summary>
+internal sealed class SubscriberCounts : ISnapshotPart
+{
+    private const string Field = "raft-subscribers";
+    private const byte Format = 1;
+
+    private readonly SortedDictionary<int, NodeCounts> _nodes = [];
+
+    // The sums over all nodes, in one table for each SubscriptionKind. Their order differs after a snapshot is loaded.
+    private readonly Dict<int>[] _totals = [new(), new(), new()];
+
+    // The snapshot's field, kept until the next change, because every digest needs it too.
+    private byte[]? _saved;
+
+    /// <summary>Whether no node has a report. Other threads may read it as a hint.</summary>
+    public bool IsEmpty => _nodes.Count == 0;
+
+    /// <summary>The last accepted report of each node.</summary>
+    public IEnumerable<ReportId> Reports => _nodes.Values.Select(static counts => counts.Last);
+
+    /// <summary>The last accepted report of a node; null if it has none, or its counts were dropped.</summary>
+    public ReportId? LastOf(int node) => _nodes.GetValueOrDefault(node)?.Last;
+
+    /// <summary>The subscribers of one channel or pattern at all nodes but <paramref name="exceptNode"/>.</summary>
+    public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name, int exceptNode = 0)
+    {
+        int total = CountIn(_totals[(int)kind], name);
+        return total > 0 && _nodes.TryGetValue(exceptNode, out NodeCounts? excepted)
+            ? total - CountIn(excepted.Tables[(int)kind], name) : total;
+    }
+
+    /// <summary>Like <see cref="SubscribersOf"/> for a channel, but includes the patterns that match it.</summary>
+    public int ReceiversOf(SubscriptionKind kind, ReadOnlySpan<byte> channel, int exceptNode = 0)
+    {
+        int receivers = SubscribersOf(kind, channel, exceptNode);
+        Dict<int> patterns = _totals[(int)SubscriptionKind.Pattern];
+        for (int i = 0; kind == SubscriptionKind.Channel && i < patterns.Count; i++)
+        {
+            if (Glob.Matches(patterns.KeyAt(i), channel))
+                receivers += SubscribersOf(SubscriptionKind.Pattern, patterns.KeyAt(i), exceptNode);
+        }
+
+        return receivers;
+    }
+
+    /// <summary>The names that have subscribers, in an order that differs between nodes.</summary>
+    public IEnumerable<byte[]> NamesOf(SubscriptionKind kind) =>
+        Enumerable.Range(0, _totals[(int)kind].Count).Select(_totals[(int)kind].KeyArrayAt);
+
+    /// <summary>Applies a <see cref="SubscribersPayload"/>, unless it is out of order.</summary>
+    public void Apply(ReadOnlySpan<byte> payload)
+    {
+        PayloadReader reader = new(payload, 1);
+        (ReportKind kind, ReportId id) = SubscribersPayload.ReadHeader(ref reader);
+        ReportId? last = LastOf(id.Node);
+        bool isInOrder = kind switch
+        {
+            ReportKind.Complete => last is not { } known || known.Session != id.Session || known.Number < id.Number,
+            ReportKind.Changes => last == id with { Number = id.Number - 1 },
+            _ => last == id,
+        };
+        if (!isInOrder)
+            return;
+
+        _saved = null;
+        if (kind != ReportKind.Changes)
+            Remove(id.Node);
+
+        if (kind == ReportKind.Dropped)
+            return;
+
+        NodeCounts counts = kind == ReportKind.Complete ? _nodes[id.Node] = new NodeCounts() : _nodes[id.Node];
+        counts.Last = id;
+        while (!reader.IsAtEnd)
+        {
+            ReadOnlySpan<byte> name = SubscribersPayload.ReadCount(ref reader, out int table, out int count);
+            int change = count - CountIn(counts.Tables[table], name);
+            Add(counts.Tables[table], name, change);
+            Add(_totals[table], name, change);
+        }
+    }
+
+    /// <summary>Saves the format (1 byte), and for each node a length (4) and a complete report.</summary>
+    public void Save(RdbExtras extras)
+    {
+        if (!IsEmpty)
+            extras.Add(Field, _saved ??= Encode());
+    }
+
+    public void Restore(RdbExtras extras)
+    {
+        _saved = null;
+        _nodes.Clear();
+        Array.ForEach(_totals, static table => table.Clear());
+        if (extras.Find(Field) is not { } saved)
+            return;
+
+        PayloadReader reader = new(saved, 0);
+        if (reader.Byte() != Format)
+            throw new FormatException("the counts of subscribers have an unknown format");
+
+        while (!reader.IsAtEnd)
+            Apply(reader.Take(reader.Int()));
+    }
+
+    private static int CountIn(Dict<int> table, ReadOnlySpan<byte> name) =>
+        table.Count > 0 && table.IndexOf(name) is >= 0 and int index ? table.ValueAt(index) : 0;
+
+    private static void Add(Dict<int> table, ReadOnlySpan<byte> name, int change)
+    {
+        int index = table.GetOrAddIndex(name, out _);
+        if ((table.ValueAt(index) += change) == 0)
+            table.RemoveAt(index);
+    }
+
+    private void Remove(int node)
+    {
+        if (!_nodes.Remove(node, out NodeCounts? counts))
+            return;
+
+        foreach ((Topic topic, int count) in counts.ToList())
+            Add(_totals[(int)topic.Kind], topic.Name, -count);
+    }
+
+    private byte[] Encode()
+    {
+        byte[][] reports = [.. _nodes.Values.Select(
+            static counts => SubscribersPayload.Build(ReportKind.Complete, counts.Last, counts.ToList()))];
+        byte[] saved = new byte[1 + reports.Sum(static report => sizeof(int) + report.Length)];
+        PayloadWriter writer = new PayloadWriter(saved).Put(Format);
+        foreach (byte[] report in reports)
+            writer = writer.Put(report.Length).Put(report);
+
+        writer.End();
+        return saved;
+    }
+
+    private sealed class NodeCounts
+    {
+        public ReportId Last { get; set; }
+
+        public Dict<int>[] Tables { get; } = [new(), new(), new()];
+
+        /// <summary>All counts, in the same order on every replica.</summary>
+        public List<(Topic Topic, int Count)> ToList()
+        {
+            List<(Topic, int)> all = new(Tables.Sum(static table => table.Count));
+            foreach ((int kind, Dict<int> table) in Tables.Index())
+            {
+                for (int i = 0; i < table.Count; i++)
+                    all.Add((new Topic((SubscriptionKind)kind, table.KeyArrayAt(i)), table.ValueAt(i)));
+            }
+
+            return all;
+        }
+    }
+}

@@ -1,0 +1,173 @@
+using Raft.Core;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Keeps the replicated <see cref="SubscriberCounts"/> in line with this node's subscribers, and on the leader drops
+/// those of silent nodes. Apply thread only, unless stated otherwise.
+/// </summary>
+/// <remarks>
+/// A report normally lists only the counts that have changed, and several may be in flight. Whenever the replicated
+/// state may not be what this node has proposed, the next report is a complete one. That one rule covers a lost
+/// proposal, a restart, a snapshot, the end of an upgrade, and a leader that wrongly presumed this node dead.
+/// </remarks>
+internal sealed class SubscriberReporter(IServerHost host, Channels channels, SubscriberCounts replicated)
+{
+    // A complete report must fit in a log entry, and those of all nodes in one field of a snapshot.
+    private const long MaxReportBytes = 128 * 1024 * 1024;
+
+    // Bounds the proposals that pile up while nothing is committed.
+    private const int MaxInFlight = 32;
+
+    // For each topic, the clients that wait to subscribe (true) or to unsubscribe (false).
+    private readonly Dictionary<Topic, Dictionary<ISubscriber, bool>> _intents = [];
+
+    // This node's counts as they will be after the reports in flight, and the topics whose count may differ from that.
+    // Both are maintained only while _isInSync is set.
+    private readonly Dictionary<Topic, int> _proposed = [];
+    private readonly HashSet<Topic> _changed = [];
+    private readonly HashSet<int> _beingDropped = [];
+    private bool _isInSync;
+    private ReportId _last;
+    private long _lastComplete;
+    private long _intentBytes;
+    private int _inFlight;
+
+    /// <summary>Whether all members understand reports.</summary>
+    public bool IsSupported => host.AppliedGroupVersion >= GroupVersion.SubscriberCounts;
+
+    /// <summary>Whether there is nothing to check periodically. Other threads may read it as a hint.</summary>
+    public bool IsIdle => channels.IsEmpty && replicated.IsEmpty;
+
+    /// <summary>The bytes that further topics may take in a report.</summary>
+    public long Capacity => MaxReportBytes - channels.ReportBytes - _intentBytes;
+
+    /// <summary>Notes that the number of a topic's subscribers at this node may have changed.</summary>
+    public void OnChanged(Topic topic)
+    {
+        if (_isInSync)
+            _changed.Add(topic);
+    }
+
+    /// <summary>Makes reports count a client as it will be after its waiting requests.</summary>
+    public void AddIntents(ISubscriber client, Dictionary<Topic, bool> intents)
+    {
+        foreach ((Topic topic, bool subscribes) in intents)
+        {
+            if (!_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))
+            {
+                _intents.Add(topic, clients = []);
+                _intentBytes += SubscribersPayload.TopicOverhead + topic.Name.Length;
+            }
+
+            clients.Add(client, subscribes);
+            OnChanged(topic);
+        }
+    }
+
+    public void RemoveIntents(ISubscriber client, Dictionary<Topic, bool> intents)
+    {
+        foreach (Topic topic in intents.Keys)
+        {
+            Dictionary<ISubscriber, bool> clients = _intents[topic];
+            if (clients.Remove(client) && clients.Count == 0)
+            {
+                _intents.Remove(topic);
+                _intentBytes -= SubscribersPayload.TopicOverhead + topic.Name.Length;
+            }
+
+            OnChanged(topic);
+        }
+    }
+
+    /// <summary>Proposes a report, if one is needed and possible now. Returns whether it did.</summary>
+    /// <param name="isAwaited">Whether clients wait for the entry, so that it is needed even without a change.</param>
+    /// <param name="done">Called with true directly after the report has taken effect, or else with false.</param>
+    public bool TryReport(bool isAwaited, Action<bool> done)
+    {
+        if (!IsSupported || _inFlight >= MaxInFlight)
+            return false;
+
+        int node = host.Self.NodeId;
+        _isInSync &= _inFlight > 0 || replicated.LastOf(node) == _last;
+        if (_isInSync)
+            _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
+
+        bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
+        if (!(isNeeded || isAwaited) || host.Consensus.State.Leader == 0 || host.Admission.State != NodeState.Up)
+            return false;
+
+        ReportId id = _last = new ReportId(node, host.Consensus.Session, _last.Number + 1);
+        if (!_isInSync)
+        {
+            _lastComplete = id.Number;
+            _proposed.Clear();
+            _changed.Clear();
+            _changed.UnionWith(channels.Topics.Concat(_intents.Keys));
+        }
+
+        byte[] payload =
+            SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
+        _isInSync = host.Consensus.ProposeViaLeader(payload, _ =>
+        {
+            _inFlight--;
+            bool isAccepted = replicated.LastOf(node) == id;
+            _isInSync &= isAccepted || _lastComplete > id.Number;
+            done(isAccepted);
+        });
+        _inFlight += _isInSync ? 1 : 0;
+        return _isInSync;
+    }
+
+    /// <summary>On the leader, drops the counts of the nodes that do not answer or are no longer members.</summary>
+    public void DropSilentNodes()
+    {
+        if (replicated.IsEmpty || !host.Consensus.IsUpToDateLeader)
+            return;
+
+        foreach (ReportId last in host.Consensus.Read((server, _) => ReportsOfSilentNodes(server), []))
+        {
+            if (!_beingDropped.Contains(last.Node) && host.Consensus.ProposeAsLeader(
+                SubscribersPayload.Build(ReportKind.Dropped, last, []), _ => _beingDropped.Remove(last.Node)))
+            {
+                _beingDropped.Add(last.Node);
+            }
+        }
+    }
+
+    private ReportId[] ReportsOfSilentNodes(RaftServer server)
+    {
+        // A closed connection usually means that the process has ended, so the leader waits less.
+        HashSet<int> responsive = [server.NodeId, .. server.Status().Peers
+            .Where(peer => peer.Silence < server.Options.ElectionTimeout / (host.Mesh.IsConnected(peer.Id) ? 1 : 2))
+            .Select(static peer => peer.Id)];
+        return [.. replicated.Reports.Where(last => !responsive.Contains(last.Node))];
+    }
+
+    private List<(Topic Topic, int Count)> TakeChanges()
+    {
+        List<(Topic Topic, int Count)> changes = [.. _changed.Select(topic => (topic, CountOf(topic)))];
+        _changed.Clear();
+        foreach ((Topic topic, int count) in changes)
+        {
+            if (count == 0)
+                _proposed.Remove(topic);
+            else
+                _proposed[topic] = count;
+        }
+
+        return changes;
+    }
+
+    private int CountOf(Topic topic)
+    {
+        int count = channels.SubscribersOf(topic.Kind, topic.Name);
+        if (_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))
+        {
+            foreach ((ISubscriber client, bool subscribes) in clients)
+                count += (subscribes ? 1 : 0) - (client.Subscriptions.Contains(topic) ? 1 : 0);
+        }
+
+        return count;
+    }
+}
