@@ -24,6 +24,19 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
         "sleep", "reload x", "nonsense", "nonsense a b",
     ];
 
+    /// <summary>The digests are those of Redis 8.8. Redis 7.0 writes these scores differently.</summary>
+    [TestCase("0.1 a 19.99 b 1766809262.123 c", "791aa55b9532e4f2c92856516d059a556420e789")]
+    [TestCase("1e8 a", "dddc2403b2725e5c991f1c5adc90b762a5730adf")]
+    [TestCase("1700000000000 a", "3f5adfa19e0d262f90b8ac066f423f5c4d732684")]
+    [TestCase("1e-7 a", "d0be7a6da9a95431e5b2f67e169255d8458af401")]
+    public async Task TheDigestOfScores_IsThatOfRedis8(string members, string digest)
+    {
+        using TestClient client = await ConnectAsync();
+        await client.AskAsync(["ZADD", digest, .. members.Split(' ')]);
+
+        Assert.That(await client.AskAsync("DEBUG", "DIGEST-VALUE", digest), Is.EqualTo($"[+{digest}]"));
+    }
+
     [Test]
     public async Task The_digest_of_equal_data_is_the_same()
     {
@@ -32,7 +45,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
         string[] data =
         [
             "FLUSHALL", "SET text hello", "SET number 12", "SETEX brief 1000 x", "RPUSH list a 1 a", "SADD integers 3 1 2",
-            "SADD words b a 7", "ZADD scores 1 a 0.1 b -inf c 1e20 d 3 5", "HSET hash f v n 1", "XADD stream 1-2 f v g 1",
+            "SADD words b a 7", "ZADD scores 1 a 0.5 b -inf c 1e20 d 3 5", "HSET hash f v n 1", "XADD stream 1-2 f v g 1",
             "XADD stream 5-0 f 2", "XGROUP CREATE stream readers 0", "PFADD log a b c", "SELECT 3", "SET text elsewhere",
         ];
         foreach (Request request in data.Select(Request.Parse))

@@ -46,7 +46,11 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         {
             RedisDigest member = new();
             member.Append(cursor.Member.AsText(text));
-            member.Append(text[..Numbers.FormatDouble17Digits(cursor.Score, text)]);
+
+            // Unlike its replies, Redis 8.8's digest has no special form for integers: 100000000 is "1e+8".
+            int length = double.IsFinite(cursor.Score) && cursor.Score != 0
+                ? ShortDouble.Format(cursor.Score, text) : Numbers.FormatDouble17Digits(cursor.Score, text);
+            member.Append(text[..length]);
             digest.Add(member);
         }
     }
