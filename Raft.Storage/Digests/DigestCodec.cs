@@ -4,11 +4,13 @@ namespace Raft.Storage.LowLevel;
 /// Encodes and decodes the messages with which members compare digests of their states (<see cref="StateDigests"/>).
 /// Numbers are little-endian. A digest is a flag that says whether there is one (1 byte), its version (8), its value
 /// (16, the high half first) and its cost, which is the time taken to compute it, in TimeSpan ticks (8). A list of
-/// members is a count and the ids (4 each).
+/// members is a count and the ids (4 each). The flag is 2 instead of 1 if the digest is that of confirmed members
+/// (<see cref="StateConfirmation"/>); release 0.3.0 reads both alike, and writes only 1.
 /// </summary>
 internal static class DigestCodec
 {
     private const int DigestSize = 1 + 8 + 16 + 8;
+    private const byte Confirmed = 2;
 
     /// <summary>Writes a frame that has no fields.</summary>
     public static void WriteEmpty(IFrameQueue? queue, PeerFrame kind) => Write(queue, kind, []);
@@ -22,10 +24,10 @@ internal static class DigestCodec
     }
 
     /// <summary>Writes a reply: the log index and the digest.</summary>
-    public static void WriteReply(IFrameQueue? queue, long index, ComputedDigest? digest)
+    public static void WriteReply(IFrameQueue? queue, long index, ComputedDigest? digest, bool isConfirmed)
     {
         byte[] body = new byte[8 + DigestSize];
-        Put(new ByteWriter(body).Put(index), digest).End();
+        Put(new ByteWriter(body).Put(index), digest, isConfirmed).End();
         Write(queue, PeerFrame.DigestReply, body);
     }
 
@@ -39,20 +41,20 @@ internal static class DigestCodec
             verdict.Comparison;
         byte[] body = new byte[1 + 8 + (4 * (2 + agreeing.Count + differing.Count)) + DigestSize + 8];
         ByteWriter writer = Put(Put(new ByteWriter(body).Put((byte)outcome).Put(index), agreeing), differing);
-        Put(writer, verdict.Majority).Put(verdict.Cost.Ticks).End();
+        Put(writer, verdict.Majority, isConfirmed: true).Put(verdict.Cost.Ticks).End();
         Write(queue, PeerFrame.DigestVerdict, body);
     }
 
     public static DigestVerdict ReadVerdict(ref ByteReader reader) => new(
         new StateComparison((ComparisonOutcome)reader.Byte(), reader.Long(), ReadIds(ref reader), ReadIds(ref reader)),
-        ReadDigest(ref reader), new TimeSpan(reader.Long()));
+        ReadDigest(ref reader) is (var digest, IsConfirmed: true) ? digest : null, new TimeSpan(reader.Long()));
 
-    public static ComputedDigest? ReadDigest(ref ByteReader reader)
+    public static (ComputedDigest? Digest, bool IsConfirmed) ReadDigest(ref ByteReader reader)
     {
-        bool exists = reader.Byte() != 0;
+        byte flag = reader.Byte();
         ComputedDigest digest = new(
             reader.Long(), new UInt128((ulong)reader.Long(), (ulong)reader.Long()), new TimeSpan(reader.Long()));
-        return exists ? digest : null;
+        return (flag != 0 ? digest : null, flag == Confirmed);
     }
 
     private static int[] ReadIds(ref ByteReader reader)
@@ -73,10 +75,10 @@ internal static class DigestCodec
         return writer;
     }
 
-    private static ByteWriter Put(ByteWriter writer, ComputedDigest? digest)
+    private static ByteWriter Put(ByteWriter writer, ComputedDigest? digest, bool isConfirmed)
     {
         (long version, UInt128 value, TimeSpan cost) = digest.GetValueOrDefault();
-        return writer.Put((byte)(digest is null ? 0 : 1)).Put(version)
+        return writer.Put((byte)(digest is null ? 0 : isConfirmed ? Confirmed : 1)).Put(version)
             .Put((long)(ulong)(value >> 64)).Put((long)(ulong)value).Put(cost.Ticks);
     }
 

@@ -21,6 +21,9 @@ internal sealed class DigestCoordinator(
     // For each member that waits for a snapshot, the last entry that the snapshot must hold.
     private readonly Dictionary<int, long> _reloads = [];
 
+    // The members that were told to reload their state or have asked to, and have not sent a digest since.
+    private readonly HashSet<int> _diverged = [];
+
     // The comparison in progress, or null.
     private DigestRound? _round;
 
@@ -56,12 +59,15 @@ internal sealed class DigestCoordinator(
     /// <summary>
     /// Records a member's reply, which may be the leader's own. The digest is null if the member cannot provide it.
     /// </summary>
-    public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest)
+    public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest, bool isConfirmed)
     {
         if (_round is not { } round || round.Index != index)
             return;
 
-        round.Add(member, digest);
+        if (digest is not null)
+            _diverged.Remove(member);
+
+        round.Add(member, digest, isConfirmed);
         if (round.IsComplete)
         {
             Decide(server);
@@ -99,6 +105,8 @@ internal sealed class DigestCoordinator(
             return;
         }
 
+        _diverged.Add(member);
+
         // The leader may send its state only if a comparison has confirmed that state. Otherwise request a comparison.
         if (!digests.AgreesWithMajority)
         {
@@ -125,6 +133,7 @@ internal sealed class DigestCoordinator(
     {
         (_round, _isComparisonRequested) = (null, false);
         _reloads.Clear();
+        _diverged.Clear();
     }
 
     private bool IsDue(RaftServer server)
@@ -158,11 +167,27 @@ internal sealed class DigestCoordinator(
 
     private void Decide(RaftServer server)
     {
-        DigestVerdict verdict = _round!.Decide();
+        DigestVerdict verdict = _round!.Decide(_diverged);
+        (_, _, IReadOnlyList<int> agreeing, IReadOnlyList<int> differing) = verdict.Comparison;
+        bool isQuorum = _round.IsQuorum(agreeing);
         _round = null;
-        foreach (Member member in server.Configuration.Members.Where(member => member.Id != server.NodeId))
-            DigestCodec.WriteVerdict(links.LinkTo(member.Id)?.Queue, verdict);
 
-        digests.OnVerdict(server, verdict);
+        // A diverged member cannot lead. If the right members are no quorum, the others may hold committed entries
+        // that they lack, and nobody could be elected. So the others reload one at a time, under a right leader.
+        int next = verdict.Majority is not null && !isQuorum && agreeing.Contains(server.NodeId)
+            && !_diverged.Any(id => server.Configuration.Find(id) is { IsVoter: true }) && differing is [int first, ..]
+            ? first : 0;
+        if (next != 0)
+            _diverged.Add(next);
+
+        foreach (Member member in server.Configuration.Members.Where(member => member.Id != server.NodeId))
+            DigestCodec.WriteVerdict(links.LinkTo(member.Id)?.Queue, VerdictFor(member.Id));
+
+        digests.OnVerdict(server, VerdictFor(server.NodeId));
+        if (!isQuorum && differing.Contains(server.NodeId))
+            _ = agreeing.Any(server.TransferLeadership);
+
+        DigestVerdict VerdictFor(int id) =>
+            isQuorum || id == next || agreeing.Contains(id) ? verdict : verdict with { Majority = null };
     }
 }

@@ -4,7 +4,7 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>The result of a <see cref="DigestRound"/>, which the leader sends to all members.</summary>
 /// <param name="Comparison">The members that agree with the majority, and those that differ.</param>
-/// <param name="Majority">The digest of a majority of the voters, if there is one.</param>
+/// <param name="Majority">The digest that the recipient must have, if the confirmed voters agree on one.</param>
 /// <param name="Cost">The longest time that any member spent computing its digest.</param>
 internal sealed record DigestVerdict(StateComparison Comparison, ComputedDigest? Majority, TimeSpan Cost);
 
@@ -20,6 +20,7 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
 {
     private readonly HashSet<int> _awaited = [.. asked];
     private readonly SortedDictionary<int, ComputedDigest> _digests = [];
+    private readonly HashSet<int> _confirmed = [];
 
     public long Index => index;
 
@@ -31,29 +32,35 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
     public bool IsComplete => _awaited.Count == 0;
 
     /// <summary>Records a member's reply. The digest is null if the member has none to offer.</summary>
-    public void Add(int member, ComputedDigest? digest)
+    public void Add(int member, ComputedDigest? digest, bool isConfirmed)
     {
-        if (_awaited.Remove(member) && digest is { } computed)
-            _digests.Add(member, computed);
+        if (!_awaited.Remove(member) || digest is not { } computed)
+            return;
+
+        _digests.Add(member, computed);
+        if (isConfirmed)
+            _confirmed.Add(member);
     }
 
     /// <summary>
     /// Finds the majority's digest and the members that differ from it. Learners are compared, but only voters make a
     /// majority. A witness (a voter that stores no state) has no digest.
     /// </summary>
-    public DigestVerdict Decide()
+    /// <param name="diverged">The members that are known to be wrong, and wait for a snapshot.</param>
+    public DigestVerdict Decide(IReadOnlySet<int> diverged)
     {
         TimeSpan cost = _digests.Values.Select(digest => digest.Cost).DefaultIfEmpty().Max();
-        int voters = members.Members.Count(member => member.IsVoter);
         foreach (ComputedDigest candidate in _digests.Values)
         {
             int[] agreeing = MembersComparedTo(candidate, isEqual: true);
-            if (agreeing.Count(id => members.Find(id) is { IsVoter: true }) > voters / 2)
+            int[] differing = MembersComparedTo(candidate, isEqual: false);
+            bool isBinding = IsBinding(agreeing, differing, diverged);
+            if (isBinding || (differing.Length == 0 && IsQuorum(agreeing)))
             {
-                int[] differing = MembersComparedTo(candidate, isEqual: false);
-                ComparisonOutcome outcome =
-                    differing.Length == 0 ? ComparisonOutcome.Equal : ComparisonOutcome.MinorityDiffers;
-                return new DigestVerdict(new StateComparison(outcome, index, agreeing, differing), candidate, cost);
+                ComparisonOutcome outcome = differing.Length > 0 ? ComparisonOutcome.MinorityDiffers
+                    : IsQuorum(agreeing) ? ComparisonOutcome.Equal : ComparisonOutcome.Inconclusive;
+                return new DigestVerdict(
+                    new StateComparison(outcome, index, agreeing, differing), isBinding ? candidate : null, cost);
             }
         }
 
@@ -61,6 +68,24 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         int[] disputing = [.. _digests.Keys.Where(id => MembersComparedTo(_digests[id], isEqual: false).Length > 0)];
         ComparisonOutcome result = disputing.Length > 0 ? ComparisonOutcome.NoMajority : ComparisonOutcome.Inconclusive;
         return new DigestVerdict(new StateComparison(result, index, [], disputing), null, cost);
+    }
+
+    /// <summary>Whether these members include a majority of all voters, confirmed or not.</summary>
+    public bool IsQuorum(IEnumerable<int> ids) =>
+        ids.Count(id => members.Find(id) is { IsVoter: true }) > members.Members.Count(member => member.IsVoter) / 2;
+
+    /// <summary>
+    /// Whether a digest may replace other states: a majority of the confirmed voters has it
+    /// (<see cref="StateConfirmation"/>), or all voters with data do. The second case confirms the members of a cluster
+    /// that an earlier release has formed. A voter that was not compared may be confirmed, and may differ.
+    /// </summary>
+    private bool IsBinding(int[] agreeing, int[] differing, IReadOnlySet<int> diverged)
+    {
+        Member[] voters = [.. members.Members.Where(member => member.IsVoter && !diverged.Contains(member.Id))];
+        int[] counted = [.. voters.Select(voter => voter.Id).Except(agreeing.Concat(differing).Except(_confirmed))];
+        return counted.Intersect(agreeing).Count() > counted.Length / 2
+            || (IsQuorum(agreeing)
+                && voters.All(voter => voter.Role == MemberRole.Witness || agreeing.Contains(voter.Id)));
     }
 
     /// <summary>

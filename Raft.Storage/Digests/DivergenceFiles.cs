@@ -3,11 +3,13 @@ namespace Raft.Storage.LowLevel;
 /// <summary>
 /// The files that a member writes when it finds that its state differs from the majority's. An empty marker file keeps
 /// a restart from putting the wrong state back into service. Copies of the snapshot and the log are kept for diagnosis.
-/// New copies replace the old ones, so repeated divergence cannot fill the disk.
+/// The first copies are never replaced: if the majority was wrong, they are all that is left of the data. Later ones
+/// go to a second folder and replace each other, so repeated divergence cannot fill the disk.
 /// </summary>
 internal sealed class DivergenceFiles(RaftReplica replica)
 {
     private const string FolderName = "diverged";
+    private const string LaterFolderName = "diverged-again";
     private const string StateName = "state-in-memory";
     private const int ChunkSize = 1024 * 1024;
     private const int SnapshotTimeoutMilliseconds = 60_000;
@@ -18,6 +20,12 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     private const int SpaceFactor = 5;
 
     public string Folder => Files.Directory.PathOf(FolderName);
+
+    /// <summary>The folder for the next copies.</summary>
+    public string NextFolder => IsIncomplete ? Folder : Files.Directory.PathOf(LaterFolderName);
+
+    /// <summary>Whether <see cref="Folder"/> lacks copies. The metadata file is copied last.</summary>
+    public bool IsIncomplete => !Disk.Exists(Path.Combine(Folder, MetadataFile.FileName));
 
     public bool IsMarked => Disk.Exists(Marker);
 
@@ -44,34 +52,35 @@ internal sealed class DivergenceFiles(RaftReplica replica)
     }
 
     /// <summary>
-    /// Copies the snapshot and the log into <see cref="Folder"/>. Then exports the in-memory state too, because the
+    /// Copies the snapshot and the log into a folder. Then exports the in-memory state too, because the
     /// fault may exist only in memory. The export also goes into that folder, because a forced recovery needs the
     /// node's own snapshot and log unchanged. Blocks the calling thread.
     /// </summary>
     /// <exception cref="IOException">The copies are incomplete.</exception>
-    public void Preserve()
+    public void Preserve(string folder)
     {
-        Disk.CreateDirectory(Folder);
-        foreach (string name in Disk.List(Folder))
-            Disk.Delete(Path.Combine(Folder, name));
-
         if (Files.FreeBytes / SpaceFactor < Files.Snapshots.Size + Files.Log!.FileSize)
             throw new IOException("the disk has too little free space");
 
-        foreach (string name in Files.DataFileNames())
+        Disk.CreateDirectory(folder);
+        foreach (string name in Disk.List(folder))
+            Disk.Delete(Path.Combine(folder, name));
+
+        foreach (string name in Files.DataFileNames().OrderBy(name => name == MetadataFile.FileName))
         {
             using Stream file = new DiskFileStream(Disk.Open(Files.Directory.PathOf(name), DiskOpen.Read));
-            Copy(file, name);
+            Copy(file, Path.Combine(folder, name));
         }
 
+        Disk.SyncDirectory(folder);
         long deadline = Platform.TickCount + SnapshotTimeoutMilliseconds;
         WaitUntil(() => !replica.Snapshots.IsInProgress, deadline);
-        Task<string?> export = replica.Snapshots.ExportAsync(Path.Combine(Folder, StateName));
+        Task<string?> export = replica.Snapshots.ExportAsync(Path.Combine(folder, StateName));
         WaitUntil(() => export.IsCompleted, deadline);
         if (export.Result is { } failure)
             throw new IOException($"no snapshot was taken: {failure}");
 
-        Disk.SyncDirectory(Folder);
+        Disk.SyncDirectory(folder);
     }
 
     private void WaitUntil(Func<bool> condition, long deadline)
@@ -85,9 +94,9 @@ internal sealed class DivergenceFiles(RaftReplica replica)
         }
     }
 
-    private void Copy(Stream from, string name)
+    private void Copy(Stream from, string path)
     {
-        using IDiskFile to = Disk.Open(Path.Combine(Folder, name), DiskOpen.Create);
+        using IDiskFile to = Disk.Open(path, DiskOpen.Create);
         byte[] chunk = new byte[Math.Clamp(from.Length, 1, ChunkSize)];
         long offset = 0;
         for (int count; (count = from.Read(chunk)) > 0; offset += count)

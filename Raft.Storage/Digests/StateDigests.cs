@@ -13,7 +13,7 @@ namespace Raft.Storage.LowLevel;
 /// The leader names a log index. Each member captures its state when it has applied exactly that entry, and replies
 /// with a digest. The leader then sends all members the digest that a majority of the voters has, if there is such a
 /// majority. This message is the "verdict", and each member compares its own digest with it. Nothing is written to the
-/// log.
+/// log. A new member's digest counts only once it has agreed with those of the existing members.
 /// </para>
 /// <para>
 /// A member that differs stops serving, applying and leading (<see cref="RaftServer.RequireSnapshot"/>), copies its
@@ -40,6 +40,7 @@ public sealed class StateDigests
     private readonly ILogger _logger;
     private readonly DigestCoordinator? _coordinator;
     private readonly DivergenceFiles _files;
+    private readonly StateConfirmation _confirmation;
     private readonly List<Call> _calls = [];
     private volatile OwnDigest? _own;
     private volatile bool _isDiverged;
@@ -57,6 +58,7 @@ public sealed class StateDigests
         (_replica, _links, _source, _logger) = (replica, links, options.DigestSource, options.Logger);
         _coordinator = _source is null ? null : new DigestCoordinator(replica, this, _source, links);
         _files = new DivergenceFiles(replica);
+        _confirmation = new StateConfirmation(replica, _logger);
         replica.Housekeeping += OnTick;
         replica.StateChanged += _ => OnLeaderChanged();
     }
@@ -108,13 +110,16 @@ public sealed class StateDigests
     }
 
     /// <summary>At the start, under the lock: resumes a repair that a restart has interrupted.</summary>
-    internal void Start(RaftServer server)
+    /// <param name="server">This member's server.</param>
+    /// <param name="isOrigin">Whether the cluster's state originates from this member.</param>
+    internal void Start(RaftServer server, bool isOrigin)
     {
+        _confirmation.Start(server, isOrigin && _source is not null);
         if (!_files.IsMarked)
             return;
 
         _logger.LogError("This node's state differed from the majority's. It serves nothing until it has reloaded it");
-        Diverge(server);
+        Diverge(server, copiesFiles: _files.IsIncomplete);
     }
 
     /// <summary>
@@ -156,7 +161,9 @@ public sealed class StateDigests
 
                 break;
             case PeerFrame.DigestReply:
-                _coordinator?.OnDigest(server, from, reader.Long(), DigestCodec.ReadDigest(ref reader));
+                long compared = reader.Long();
+                (ComputedDigest? digest, bool isConfirmed) = DigestCodec.ReadDigest(ref reader);
+                _coordinator?.OnDigest(server, from, compared, digest, isConfirmed);
                 break;
             case PeerFrame.DigestVerdict:
                 OnVerdict(server, DigestCodec.ReadVerdict(ref reader));
@@ -176,6 +183,8 @@ public sealed class StateDigests
     /// </summary>
     internal void OnRequest(RaftServer server, int leader, long index)
     {
+        _confirmation.OnRequest();
+
         // A comparison has begun, so the pending CompareAsync calls now wait for its verdict.
         foreach (Call call in _calls)
             (call.Index, call.Deadline) = (index, Now + MaxRoundMilliseconds);
@@ -200,12 +209,13 @@ public sealed class StateDigests
         {
             _logger.LogError(
                 "The states of nodes {Nodes} differ at entry {Index}: {Consequence}",
-                string.Join(", ", comparison.Differing), comparison.Index, verdict.Majority is null
+                string.Join(", ", comparison.Differing), comparison.Index, comparison.Agreeing.Count == 0
                     ? "no majority agrees, so nothing is overwritten" : "they reload the state of the majority");
         }
 
         Latest = comparison.Outcome == ComparisonOutcome.Inconclusive ? Latest : comparison;
-        AgreesWithMajority &= comparison.Outcome != ComparisonOutcome.NoMajority;
+        AgreesWithMajority &= comparison.Differing.Count == 0 || comparison.Agreeing.Contains(server.NodeId);
+        _confirmation.OnVerdict(server, verdict);
         _coordinator?.OnVerdict(verdict);
         CompleteCalls(call => call.Index == comparison.Index, comparison);
         if (_own is { } own && own.Index == comparison.Index)
@@ -247,9 +257,9 @@ public sealed class StateDigests
     private void Reply(RaftServer server, int leader, long index, ComputedDigest? digest)
     {
         if (leader == server.NodeId)
-            _coordinator!.OnDigest(server, leader, index, digest);
+            _coordinator!.OnDigest(server, leader, index, digest, _confirmation.IsConfirmed);
         else
-            DigestCodec.WriteReply(_links.LinkTo(leader)?.Queue, index, digest);
+            DigestCodec.WriteReply(_links.LinkTo(leader)?.Queue, index, digest, _confirmation.IsConfirmed);
     }
 
     private void CompareOwn(RaftServer server, OwnDigest own)
@@ -262,21 +272,25 @@ public sealed class StateDigests
 
         AgreesWithMajority = digest.Value == majority.Value;
         if (AgreesWithMajority)
+        {
+            _confirmation.Confirm();
             return;
+        }
 
         _logger.LogError(
             "This node's state differs from the majority's at entry {Index}. It serves nothing until it has reloaded "
-            + "it, and copies its files to {Folder}", own.Index, _files.Folder);
-        _isCopyingFiles = true;
-        Diverge(server);
-        _copyThread = BackgroundThread.Start("diverged files", CopyFiles);
+            + "it, and copies its files to {Folder}", own.Index, _files.NextFolder);
+        Diverge(server, copiesFiles: true);
     }
 
-    private void Diverge(RaftServer server)
+    private void Diverge(RaftServer server, bool copiesFiles)
     {
+        _isCopyingFiles = copiesFiles;
         (_own, DivergedAt) = (null, _replica.Time.GetUtcNow());
         server.RequireSnapshot("its state differs from the majority's");
         SetDiverged(true);
+        if (copiesFiles)
+            _copyThread = BackgroundThread.Start("diverged files", CopyFiles);
     }
 
     private void SetDiverged(bool isDiverged)
@@ -288,15 +302,16 @@ public sealed class StateDigests
 
     private void CopyFiles()
     {
+        string folder = _files.NextFolder;
         try
         {
             _files.Mark();
-            _files.Preserve();
+            _files.Preserve(folder);
         }
         catch (Exception exception) when (exception
             is IOException or StorageException or UnauthorizedAccessException or ObjectDisposedException)
         {
-            _logger.LogWarning("The copies in {Folder} are incomplete: {Reason}", _files.Folder, exception.Message);
+            _logger.LogWarning("The copies in {Folder} are incomplete: {Reason}", folder, exception.Message);
         }
 
         _isCopyingFiles = false;
@@ -309,9 +324,12 @@ public sealed class StateDigests
         if (_calls.Count > 0)
             CompleteCalls(call => Now >= call.Deadline, StateComparison.None);
 
-        if ((_isDiverged || _calls.Count > 0) && Now >= _askAgainAt)
+        if ((_isDiverged || _calls.Count > 0 || WantsConfirmation(server)) && Now >= _askAgainAt)
             AskLeader(server);
     }
+
+    private bool WantsConfirmation(RaftServer server) =>
+        !_isDiverged && _confirmation.WantsComparison(server) && _source is { IsSupportedByAll: true };
 
     /// <summary>
     /// Asks the leader for the snapshot or the comparison that this member waits for. Called repeatedly, because frames
@@ -324,7 +342,7 @@ public sealed class StateDigests
         if (server.NeedsSnapshot && !_isCopyingFiles)
             DigestCodec.WriteEmpty(leader, PeerFrame.ReloadWanted);
 
-        if (_calls.Exists(static call => call.Index == 0))
+        if (_calls.Exists(static call => call.Index == 0) || WantsConfirmation(server))
         {
             DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
             _coordinator!.OnComparisonRequested(server);
@@ -346,12 +364,14 @@ public sealed class StateDigests
         }
 
         _logger.LogWarning("This node serves again, from entry {Index}", _replica.Loop.AppliedIndex);
+        _confirmation.OnRepaired();
         SetDiverged(false);
     }
 
     private void OnLeaderChanged()
     {
         _coordinator?.OnLeaderChanged();
+        _confirmation.OnLeaderChanged();
         if (_replica.Steps.Server is not { } server)
             return;
 

@@ -183,7 +183,14 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             if (!_isStopped)
             {
                 StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
-                Digests.Start(Steps.Server!);
+                RaftServer server = Steps.Server!;
+
+                // The snapshot of the member that bootstrapped the cluster may hold imported data, which no entry
+                // does. Without the first entry, nobody can replay the log onto an empty state instead.
+                bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
+                Digests.Start(server, mayHoldImport || Files.Identity.IsFounding || IsAloneIn(server.Configuration));
+                if (mayHoldImport)
+                    server.CompactLog(1);
             }
         }
     }
@@ -337,6 +344,12 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private protected abstract void Flush();
 
     private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
+
+    private bool IsAloneIn(ClusterConfiguration members) => members.Members is [var only] && only.Id == NodeId;
+
+    private bool BeginsWithOwnBootstrap(RaftLog log) => log.Base.Index == 0 && log.Last.Index > 0
+        && log.Slice(1, 1, long.MaxValue).Span is [{ Type: EntryType.Configuration } first]
+        && IsAloneIn(ClusterConfiguration.Decode(first.Payload.Span));
 
     private void RunHousekeeping(RaftServer server)
     {

@@ -124,8 +124,18 @@ public sealed class ReplicaFiles : IDisposable
     /// <param name="isFounding">
     /// Whether this member bootstraps the cluster, so that a restart after a crash resumes the bootstrap.
     /// </param>
-    public void SaveIdentity(string clusterId, int nodeId, bool isFounding) =>
+    public void SaveIdentity(string clusterId, int nodeId, bool isFounding)
+    {
+        // A new member must not inherit the confirmation of an earlier node in this directory.
+        string confirmation = _directory.PathOf(StateConfirmation.FileName);
+        if (_directory.Disk.Exists(confirmation))
+        {
+            _directory.Disk.Delete(confirmation);
+            _directory.Disk.SyncDirectory(Path);
+        }
+
         MetadataFile.Save(Identity with { ClusterId = clusterId, NodeId = nodeId, IsFounding = isFounding });
+    }
 
     /// <summary>Durably records that the bootstrap is complete.</summary>
     public void MarkBootstrapComplete() => MetadataFile.Save(Identity with { IsFounding = false });

@@ -63,6 +63,24 @@ public sealed class DivergenceTests
     }
 
     [Test]
+    public void ASecondRepair_KeepsTheCopiesOfTheFirst()
+    {
+        using SimulatedCluster cluster = StartWithBalance(OnDemand);
+        foreach (string key in (string[])["earlier", "later"])
+        {
+            cluster[2].Call($"RAFT.DEBUG EXEC SET {key} 1");
+            cluster[1].Call("RAFT.COMPARE");
+            cluster.RunFor(3000);
+        }
+
+        Assert.That(StateIn("diverged"), Does.Contain("earlier"));
+        Assert.That(StateIn("diverged-again"), Does.Contain("later"));
+
+        string StateIn(string folder) => Encoding.Latin1.GetString(cluster[2].Disk[cluster[2].Disk.Paths.Single(
+            path => path.EndsWith(Path.Combine(folder, "state-in-memory"), StringComparison.Ordinal))].Content());
+    }
+
+    [Test]
     public void ALeaderThatCannotTakeTheSnapshot_PausesBetweenAttempts()
     {
         using SimulatedCluster cluster = StartWithBalance(OnDemand);

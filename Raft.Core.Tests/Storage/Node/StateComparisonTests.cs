@@ -15,6 +15,9 @@ public sealed class StateComparisonTests
         Sum[] sums = new Sum[3];
         await using RaftTestCluster<long> cluster =
             await RaftTestCluster.StartAsync(3, node => sums[node] = new Sum(), OnDemand);
+        for (int node = 0; node < 3; node++)
+            await CompareAsync(cluster[node], nodes: 3); // its digest counts from here on
+
         int faulty = (await cluster.LeaderAsync() + (isLeader ? 0 : 1)) % 3;
         await cluster[faulty].ProposeAsync(One);
         await cluster[faulty].ReadAsync(() => sums[faulty].Value = 999);
@@ -25,6 +28,19 @@ public sealed class StateComparisonTests
         Assert.That(comparison.Differing, Is.EqualTo((int[])[cluster[faulty].NodeId]));
         Assert.That(await cluster[faulty].ReadAsync(() => sums[faulty].Value), Is.EqualTo(1));
         Assert.That(await cluster[faulty].ProposeAsync(One), Is.EqualTo(2));
+    }
+
+    [Test]
+    public async Task NewMembers_DoNotOutvoteTheFirst_ButReloadItsState()
+    {
+        Sum[] sums = [new() { Value = 7 }, new(), new()];
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(3, node => sums[node], OnDemand);
+
+        using CancellationTokenSource limit = new(TimeSpan.FromMinutes(1));
+        while ((await cluster[0].CompareStatesAsync(limit.Token)).Agreeing.Count < 3)
+            await Task.Delay(10, limit.Token);
+
+        Assert.That(sums.Select(sum => sum.Value), Has.All.EqualTo(7));
     }
 
     [Test]

@@ -113,7 +113,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly IntegerOption _digestInterval = table.Add(new IntegerOption(
         "raft.digest-interval", 10_000, 0, int.MaxValue, "ms", OptionFlags.NotInRedis,
-        "Least time between two comparisons of the nodes' data; it grows with the data. 0: only on RAFT.COMPARE."));
+        "Least time between two comparisons of the nodes' data; it grows with the data. 0: no periodic ones."));
 
     public TimeSpan DigestInterval => TimeSpan.FromMilliseconds(_digestInterval.Value);
 
