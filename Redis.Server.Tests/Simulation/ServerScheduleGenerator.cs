@@ -241,6 +241,7 @@ internal sealed class ServerScheduleGenerator
         $"config {Victim()} maxmemory {Pick(1, 1, 0)}", $"config {AnyNode()} maxmemory 0",
         $"config leader {Pick("hash", "zset", "set")}-max-listpack-entries {Pick(0, 2, 128)}",
         $"config-set {AnyNode()} {Pick("hash", "zset", "set")}-max-listpack-entries {Pick(0, 2, 128)}",
+        $"config leader list-max-listpack-size {Pick(-2, 1, 3)}",
         $"skew {Victim()} {Pick(-8000, -300, 0, 300, 8000)}"));
 
     private void ReplaceNode()

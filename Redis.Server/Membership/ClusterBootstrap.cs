@@ -53,12 +53,24 @@ internal sealed class ClusterBootstrap(
         upgrade.ProposeIfDue();
         sharedOptions.ProposeIfChanged();
         await assignSlots().ConfigureAwait(false);
-        if (hasImported
-            && await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)
-        {
-            throw new StorageException($"The imported data could not be saved as the first snapshot: {failure}");
-        }
+        if (hasImported)
+            await SaveImportAsync().ConfigureAwait(false);
 
         consensus.Step(_ => files.MarkBootstrapComplete());
+    }
+
+    /// <summary>Makes the imported data a snapshot whose earlier entries do not exist.</summary>
+    private async Task SaveImportAsync()
+    {
+        // A snapshot records the encodings of all values only once the group version has been applied.
+        long last = consensus.Read((server, _) => server.Cursors.Last, 0L);
+        while (applyLoop.AppliedIndex < last && consensus.IsStarted)
+            await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
+
+        if (await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)
+            throw new StorageException($"The imported data could not be saved as the first snapshot: {failure}");
+
+        // An ordinary compaction may keep entries, for the log archive. Whoever replayed them would lack the data.
+        consensus.Step(server => server.CompactLog(last));
     }
 }

@@ -5,6 +5,9 @@ namespace Redis.Server;
 /// <summary>Translates the server's raft.* options into the <see cref="RaftOptions"/> of Raft.Core.</summary>
 internal sealed class CoreOptions(ServerOptions options)
 {
+    // A restart reads the log faster than it applies it. The entries in between get at most 1/24 of the memory.
+    private const int UnappliedDivisor = 24;
+
     // Whether lease reads were enabled when the node started.
     private readonly bool _leaseReads = options.Raft.QuorumReads == QuorumReads.Lease;
 
@@ -24,7 +27,8 @@ internal sealed class CoreOptions(ServerOptions options)
                 MaxSnapshotChunksInFlight = raft.SnapshotReqMaxCount,
                 MaxSnapshotChunkBytes = raft.SnapshotReqMaxSize,
                 // LogDisableApply is for fault injection: a limit of 0 stops entries from being applied.
-                MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0 : new RaftOptions().MaxUnappliedBytes,
+                MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0
+                    : Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.Memory / UnappliedDivisor),
                 // The log tail that is kept after a snapshot may fill at most a quarter of the log.
                 KeptBytes = Math.Min(new RaftOptions().KeptBytes, raft.LogMaxFileSize / 4),
             };

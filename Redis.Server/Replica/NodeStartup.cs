@@ -98,8 +98,9 @@ internal sealed class NodeStartup(
             ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
             // A crash may have interrupted INIT, the bootstrap of a cluster. INIT's import of existing Redis data may
-            // be repeated as long as the log contains no writes and names no other member.
-            bool mayImport = ClusterBootstrap.MayImport(log);
+            // be repeated as long as the log contains no writes and names no other member. An unfinished bootstrap has
+            // served nobody, so its log holds only its own entries, such as the group version.
+            bool mayImport = (files.Identity.IsFounding && log.Base.Index == 0) || ClusterBootstrap.MayImport(log);
             bool hasData = files.Snapshots.Exists
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
             RaftSnapshot? snapshot =

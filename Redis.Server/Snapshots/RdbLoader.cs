@@ -58,6 +58,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             SnapshotId id = new(fields.Last, store.Size, checksum);
             return new RaftSnapshot(id, fields.Time, fields.Configuration);
         }
+        catch (OutOfMemoryException exception) when (mayImport && fields is null)
+        {
+            throw SnapshotRefusedException.ForTooLarge(store.Path, exception);
+        }
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
             bool isUndamaged = IsUndamaged(store, exception);
@@ -85,8 +89,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     /// </summary>
     private long Load(Stream file, string path, SnapshotFields? fields)
     {
-        RdbReader reader = new(file, context.Options)
+        RdbReader reader = new(file, ReadOptions(file))
         {
+            Allocating = fields is null ? new HeapGuard().OnAllocating : null,
             KeyRead = new LoadingDelay(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
             DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,
@@ -103,6 +108,15 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         return reader.Offset;
     }
 
+    /// <summary>The options that a file's values were saved with. This node's may be older, or the defaults.</summary>
+    private static DataOptions ReadOptions(Stream file)
+    {
+        RdbReader reader = new(file, new DataOptions());
+        reader.ReadFields();
+        file.Position = 0;
+        return DataOptionsPart.Read(reader.Extras);
+    }
+
     /// <summary>
     /// Lets modules import the files that a Redis has left, such as its append-only file. Returns false if none did, or
     /// if the directory has a snapshot that this server wrote.
@@ -117,10 +131,13 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         {
             return _initialData.Any(data => data.TryLoad(load));
         }
-        catch
+        catch (Exception exception)
         {
             // Discard the partly imported data.
             applyLoop.Invoke(() => Adopt(new Databases { Now = Platform.UnixMilliseconds }, []));
+            if (exception is OutOfMemoryException)
+                throw SnapshotRefusedException.ForTooLarge(options.Directory, exception);
+
             throw;
         }
     }

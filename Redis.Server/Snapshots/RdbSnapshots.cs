@@ -23,8 +23,11 @@ internal sealed class RdbSnapshots(
     public long MaxLogBytes =>
         long.CreateSaturating(options.Raft.LogMaxFileSize + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
 
-    /// <summary>An upper bound for the size of the next snapshot: the memory in use, plus a quarter.</summary>
-    public long MaxSnapshotBytes => context.Databases.UsedMemory / 4 * 5;
+    /// <summary>
+    /// An upper bound for the size of the next snapshot: the memory of the data or of its replacement, plus a quarter.
+    /// </summary>
+    public long MaxSnapshotBytes =>
+        Math.Max(context.Databases.UsedMemory, context.Replacement.Copy?.UsedMemory ?? 0) / 4 * 5;
 
     public AppliedProposals Proposals => context.Proposals;
 

@@ -19,6 +19,10 @@ internal sealed class SnapshotRefusedException(string file, string what, string 
         file, "is whole, but cannot be loaded here",
         "Remove what is named on the server that made the file, save there again, and put the new file here.", cause);
 
+    /// <summary>The data to import does not fit in memory.</summary>
+    public static SnapshotRefusedException ForTooLarge(string path, Exception cause) => new(
+        path, "holds more data than this node has memory for", "Give all nodes more memory.", cause);
+
     /// <summary>A file to import was damaged when it was copied.</summary>
     public static SnapshotRefusedException ForDamagedCopy(string file, Exception cause) => new(
         file, "is damaged",

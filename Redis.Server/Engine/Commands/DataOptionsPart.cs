@@ -10,6 +10,9 @@ internal sealed class DataOptionsPart(CommandContext context) : ISnapshotPart
 
     public void Save(RdbExtras extras) => extras.Add(Field, DataOptionsCodec.Encode(context.Options));
 
-    public void Restore(RdbExtras extras) =>
-        context.Options = extras.Find(Field) is { } bytes ? DataOptionsCodec.Decode(bytes) : new DataOptions();
+    public void Restore(RdbExtras extras) => context.Options = Read(extras);
+
+    /// <summary>The options in a file; the defaults if it has none.</summary>
+    public static DataOptions Read(RdbExtras extras) =>
+        extras.Find(Field) is { } bytes ? DataOptionsCodec.Decode(bytes) : new DataOptions();
 }

@@ -69,6 +69,9 @@ internal static class GroupVersion
     /// <summary>Local limits do not reject writes that the upstream Redis has accepted.</summary>
     public const int SourceBypassesLimits = 3;
 
+    /// <summary>The leader completes a full sync only after it has loaded the copy itself.</summary>
+    public const int CheckedFullSyncs = 5;
+
     /// <summary>
     /// SORT … BY … LIMIT and GEOSEARCH … COUNT break ties as Redis does, and send the result to Redis replicas.
     /// </summary>

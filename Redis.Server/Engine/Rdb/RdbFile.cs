@@ -36,6 +36,12 @@ internal static class RdbFile
     public static ReadOnlySpan<byte> SetEncodingFieldName => "raft-set-form"u8;
 
     /// <summary>
+    /// The <see cref="QuickList.Fill"/> of the next list, in decimal, if it differs from the snapshot's options. A list
+    /// keeps the list-max-listpack-size with which it was created.
+    /// </summary>
+    public static ReadOnlySpan<byte> ListFillField => "raft-list-fill"u8;
+
+    /// <summary>
     /// A deliberately invalid value of <see cref="OrderField"/>, which makes release 0.1.0 reject the file. That
     /// release does not know <see cref="FieldExpiriesField"/>, and would otherwise load hashes whose fields never
     /// expire.
@@ -120,7 +126,7 @@ internal static class RdbFile
         output.RawString(value);
     }
 
-    private static void WriteField(RdbOutput output, ReadOnlySpan<byte> name, long value)
+    public static void WriteField(RdbOutput output, ReadOnlySpan<byte> name, long value)
     {
         Span<byte> digits = stackalloc byte[Numbers.MaxIntegerLength];
         Utf8Formatter.TryFormat(value, digits, out int length);

@@ -40,6 +40,12 @@ internal sealed class RdbInput
         _end = length;
     }
 
+    /// <summary>
+    /// Called with a size in bytes before more input is read or a string is expanded. It may throw to end a load that
+    /// does not fit in memory.
+    /// </summary>
+    public Action<long>? Allocating { get; set; }
+
     /// <summary>Bytes consumed so far.</summary>
     public long Offset => _bufferOffset + _position;
 
@@ -258,6 +264,7 @@ internal sealed class RdbInput
             compressed = ReadBytes(compressedLength);
         }
 
+        Allocating?.Invoke(length);
         byte[] result = GC.AllocateUninitializedArray<byte>(length);
         return Lzf.TryDecompress(compressed, result) ? result : throw CorruptionError("Damaged LZF string");
     }
@@ -269,7 +276,9 @@ internal sealed class RdbInput
         int filled = bytes.Length;
         while (filled < length)
         {
-            Array.Resize(ref bytes, (int)Math.Min(length, 2L * filled));
+            int size = (int)Math.Min(length, 2L * filled);
+            Allocating?.Invoke(size);
+            Array.Resize(ref bytes, size);
             ReadExactly(bytes.AsSpan(filled));
             filled = bytes.Length;
         }
@@ -279,6 +288,7 @@ internal sealed class RdbInput
 
     private void Refill()
     {
+        Allocating?.Invoke(_buffer.Length);
         _ = UpdateChecksum();
         int count = _source?.Read(_buffer, 0, _buffer.Length) ?? 0;
         if (count <= 0)

@@ -35,6 +35,7 @@ internal sealed class RdbReader
     private long _maxKeys;
     private Databases? _target;
     private int _version;
+    private int? _listFill;
 
     public RdbReader(Stream source, DataOptions options)
     {
@@ -67,6 +68,19 @@ internal sealed class RdbReader
 
     /// <summary>Whether the loader inserts the keys into their keyspaces or only inspects them.</summary>
     public bool KeepsKeys { get; init; } = true;
+
+    /// <summary>
+    /// Whether lists regain their node size, as they must in a replica's own state. A file that arrives through the log
+    /// gets the size of the receiving cluster instead, in every release.
+    /// </summary>
+    public bool RestoresListFill { get; init; } = true;
+
+    /// <inheritdoc cref="RdbInput.Allocating"/>
+    public Action<long>? Allocating
+    {
+        get => _input.Allocating;
+        init => _input.Allocating = value;
+    }
 
     /// <summary>Bytes read so far. Thread-safe.</summary>
     public long Offset => _input.Offset;
@@ -243,6 +257,17 @@ internal sealed class RdbReader
             return;
         }
 
+        if (name.AsSpan().SequenceEqual(RdbFile.ListFillField))
+        {
+            if (RestoresListFill)
+            {
+                _listFill = int.TryParse(value, CultureInfo.InvariantCulture, out int fill)
+                    ? fill : throw _input.CorruptionError("The node size of a list is not a number");
+            }
+
+            return;
+        }
+
         // This field lists the keys that a snapshot saved out of order, as pairs of 4-byte integers: position in the
         // file, and index in the keyspace. The field may instead hold a marker, whose only purpose is to make release
         // 0.1.0 reject the file.
@@ -289,6 +314,9 @@ internal sealed class RdbReader
             _streamSupplement.ApplyTo(value);
             _activeTimes.ApplyTo(value);
             _setEncoding.ApplyTo(value);
+            if (_listFill is { } fill && value.Object is QuickList list)
+                list.RestoreFill(fill);
+            _listFill = null;
         }
         catch (RdbUnsupportedException e)
         {

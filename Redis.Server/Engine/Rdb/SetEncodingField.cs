@@ -16,7 +16,7 @@ internal sealed class SetEncodingField
     public static void Write(SetValue set, RdbOutput output)
     {
         if (set.Integers == null && set.IsPacked != IsPackedByDefault(set))
-            RdbFile.WriteField(output, RdbFile.SetEncodingFieldName, default);
+            RdbFile.WriteField(output, RdbFile.SetEncodingFieldName, []);
     }
 
     /// <summary>Records that the next set has the non-default encoding.</summary>

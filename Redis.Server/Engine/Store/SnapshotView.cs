@@ -39,6 +39,7 @@ internal sealed class SnapshotView : IDisposable
     // The replies kept for retries of idempotent requests (RAFT.ONCE). They are written after the keys.
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
     private int _sectionIndex;
+    private int _defaultListFill;
 
     // The database last selected in the file. One field serves both _output and _earlyOutput, because the content of
     // _earlyOutput is later appended to _output.
@@ -85,6 +86,7 @@ internal sealed class SnapshotView : IDisposable
         Databases databases, RdbExtras extras, ISnapshotSink sink, bool compress, bool isForOldVersions = false)
     {
         SnapshotView view = new(databases, sink, compress, isForOldVersions);
+        view._defaultListFill = DataOptionsPart.Read(extras).ListMaxListpackSize;
         RdbFile.WriteHeader(view._output, extras, databases.Now, databases.UsedMemory);
         databases.BeginSnapshot(view._strings);
         foreach (Keyspace keyspace in databases.Used)
@@ -297,6 +299,8 @@ internal sealed class SnapshotView : IDisposable
 
         if (_fieldExpiries is not null && value.Object is SetValue set)
             SetEncodingField.Write(set, output);
+        if (value.Object is QuickList list && list.Fill != _defaultListFill)
+            RdbFile.WriteField(output, RdbFile.ListFillField, list.Fill);
         RdbFile.WriteKey(output, name, writer.TypeOf(value), expiry);
         writer.Begin(value, output);
         CountSavedKey(section);

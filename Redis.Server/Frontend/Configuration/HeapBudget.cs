@@ -8,6 +8,7 @@ internal static class HeapBudget
 {
     // The memory reserved for the server itself, without any data.
     private const long BaselineBytes = 48 << 20;
+    private const long WorkingMemory = 64 << 20;
 
     // By default, the cache of log entries gets at most 1/24 of the heap.
     private const int LogCacheDivisor = 24;
@@ -16,6 +17,15 @@ internal static class HeapBudget
     public static long Limit =>
         GC.GetConfigurationVariables().TryGetValue("GCHeapHardLimit", out object? limit) && limit is long bytes
             ? bytes : 0;
+
+    /// <summary>The memory of this process in bytes: the heap limit, or else the machine's memory.</summary>
+    public static long Memory { get; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+
+    /// <summary>
+    /// The most data that a process accepts from a backup, an upstream Redis or another group. The rest of its memory
+    /// is for the program, garbage, and chunks in transit.
+    /// </summary>
+    public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
 
     /// <summary>Sets the defaults for a heap limit in bytes. A limit of 0 leaves them unchanged.</summary>
     public static void Apply(ServerOptions options, long limit)

@@ -9,9 +9,13 @@ internal sealed class ChunkStream : Stream
     private int _position;
     private long _queuedBytes;
     private bool _hasEnded;
+    private volatile bool _isStarved;
 
     /// <summary>Bytes that are queued and not yet read. Thread-safe.</summary>
     public long QueuedBytes => Volatile.Read(ref _queuedBytes);
+
+    /// <summary>Whether the reader has consumed all chunks, and waits for another. Thread-safe.</summary>
+    public bool IsStarved => _isStarved;
 
     public override bool CanRead => true;
 
@@ -37,6 +41,7 @@ internal sealed class ChunkStream : Stream
 
             if (!_hasEnded)
             {
+                _isStarved = false;
                 _chunks.Enqueue(chunk);
                 _queuedBytes += chunk.Length;
                 Monitor.PulseAll(_gate);
@@ -95,7 +100,10 @@ internal sealed class ChunkStream : Stream
         lock (_gate)
         {
             while (_chunks.Count == 0 && !_hasEnded)
+            {
+                _isStarved = true;
                 Monitor.Wait(_gate);
+            }
 
             if (!_chunks.TryDequeue(out byte[]? chunk))
                 return false;

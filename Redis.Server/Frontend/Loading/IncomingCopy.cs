@@ -17,8 +17,9 @@ internal sealed class IncomingCopy : IDisposable
 
     private readonly ChunkStream _chunks = new();
     private readonly CancellationTokenSource _stop = new();
-    private readonly RdbReader _reader;
     private readonly BackgroundThread _thread;
+    private volatile RdbReader _reader;
+    private volatile bool _hasEnded;
     private volatile Exception? _failure;
 
     /// <param name="options">The options as of the current entry, which determine the encoding of values.</param>
@@ -33,12 +34,14 @@ internal sealed class IncomingCopy : IDisposable
             // From this group version on, the file may use any database number, regardless of the configured limit.
             DatabaseLimit = groupVersion >= GroupVersion.SourceBypassesLimits ? int.MaxValue : options.Databases,
             GroupVersion = groupVersion,
+            RestoresListFill = false,
+            Allocating = new HeapGuard().OnAllocating,
         };
         _thread = BackgroundThread.Start("incoming copy", Load);
     }
 
     /// <summary>The loaded keys. Valid after <see cref="Complete"/>.</summary>
-    public Databases Databases { get; }
+    public Databases Databases { get; private set; }
 
     /// <summary>The file's auxiliary fields and functions. Valid after <see cref="Complete"/>.</summary>
     public RdbExtras Extras => _reader.Extras;
@@ -52,14 +55,47 @@ internal sealed class IncomingCopy : IDisposable
     /// <summary>Why the file is corrupt or unsupported; null if no error was found so far. Thread-safe.</summary>
     public string? Refusal => (_failure as RdbFormatException)?.Message;
 
+    /// <summary>The memory that the keys take so far. Thread-safe.</summary>
+    public long UsedMemory
+    {
+        get
+        {
+            // Databases.UsedMemory is updated only by log entries.
+            long bytes = 0;
+            foreach (Keyspace keyspace in Databases.Used)
+                bytes += keyspace.UsedMemory;
+
+            return bytes;
+        }
+    }
+
+    /// <summary>Whether the file has been read to its end, or has failed. Thread-safe.</summary>
+    public bool HasEnded => _hasEnded;
+
+    /// <summary>Whether all chunks that were added have been parsed. Thread-safe.</summary>
+    public bool IsIdle => _hasEnded || _chunks.IsStarved;
+
+    /// <summary>
+    /// Whether this node ran out of memory and discarded the keys. Other nodes may have loaded them, so this must not
+    /// decide what an entry does. Thread-safe.
+    /// </summary>
+    public bool IsTooLarge => _failure is OutOfMemoryException;
+
+    /// <summary>Waits until all chunks are parsed, and returns whether this node had the memory for them.</summary>
+    public bool TryFinish()
+    {
+        _chunks.End();
+        _thread.Join();
+        return !IsTooLarge;
+    }
+
     /// <summary>Adds the next chunk. Blocks if the parser is far behind.</summary>
     public void Add(ReadOnlySpan<byte> chunk) => _chunks.Add(chunk.ToArray(), 2 * MaxQueuedBytes);
 
     /// <summary>Waits until all chunks are parsed. Returns null, or why the file cannot be loaded.</summary>
     public string? Complete()
     {
-        _chunks.End();
-        _thread.Join();
+        _ = TryFinish();
         return _failure is null or RdbFormatException ? Refusal
             : throw new InvalidOperationException("The copy could not be loaded", _failure);
     }
@@ -73,6 +109,8 @@ internal sealed class IncomingCopy : IDisposable
 
     private void Load()
     {
+        // Allocated first, because there may be no memory when they are needed.
+        (RdbReader, Databases) empty = (new RdbReader(Stream.Null, new DataOptions()), new Databases());
         try
         {
             _reader.Load(Databases, _stop.Token);
@@ -80,10 +118,12 @@ internal sealed class IncomingCopy : IDisposable
         catch (Exception exception)
         {
             _failure = exception; // reported by Complete
+            (_reader, Databases) = empty; // frees the keys
         }
         finally
         {
             _chunks.Abandon();
+            _hasEnded = true;
         }
     }
 }

@@ -3,28 +3,27 @@ using System.Text;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// RAFT.RESTORE loads a backup by sending its RDB file through the log in chunks. This class rejects a chunk before it
-/// enters the log if the data would not fit into memory. Once committed, such a chunk would crash every node, and would
-/// do so again at each restart. The restore tool checks all nodes beforehand; this check protects against other
-/// callers, and knows only the memory of the node that receives the request.
+/// RAFT.RESTORE loads a backup by sending its RDB file through the log in chunks. This class rejects a chunk or the
+/// final END before it enters the log if the data would not fit. Once committed, such an END would crash every node,
+/// and would do so again at each restart. The restore tool checks all nodes beforehand; this check protects against
+/// other callers, and knows only the node that receives the request.
 /// </summary>
-internal static class RestoreAdmission
+internal sealed class RestoreAdmission(ClientServices services)
 {
-    private const long WorkingMemory = 64 << 20;
+    // Compression and the overhead of small elements make data at most this many times larger than its file.
+    private const int MaxExpansion = 128;
+
+    // Where the last admitted chunk ends in the file. In a pipeline it is not applied yet when END arrives.
+    private long _admittedBytes;
 
     public static void Attach(ClientServices services)
     {
         Func<ClientConnection, Command, CommandArgs, byte[]?>? next = services.Hooks.CheckRequest;
         Command restore = BackupCommands.RestoreRow;
+        RestoreAdmission admission = new(services);
         services.Hooks.CheckRequest = (client, command, args) =>
-            command == restore ? Check(services, args) : next?.Invoke(client, command, args);
+            command == restore ? admission.Check(args) : next?.Invoke(client, command, args);
     }
-
-    /// <summary>
-    /// The most data that a process can hold during a restore. The rest of its memory is for the program, garbage, and
-    /// chunks in transit.
-    /// </summary>
-    public static long DataCapacity(long memory) => memory - Math.Max(memory / 4, Math.Min(memory / 2, WorkingMemory));
 
     /// <summary>
     /// The memory that the data needs, according to the used-mem field in the first chunk of an RDB file; 0 if there is
@@ -48,17 +47,37 @@ internal static class RestoreAdmission
         return reader.UsedMemory;
     }
 
-    private static byte[]? Check(ClientServices services, CommandArgs args)
+    private byte[]? Check(CommandArgs args)
     {
+        IncomingCopy? copy = services.Context.Replacement.Copy;
+        if (args.Count == 3 && args.Is(1, "end"u8) && copy is not null)
+        {
+            if (copy.HasEnded)
+                return CheckMemory(copy, 0);
+
+            long received = services.Context.RestoreState.Progress?.Received ?? 0;
+            return CheckMemory(copy, MaxExpansion * Math.Max(received, Volatile.Read(ref _admittedBytes))) is null
+                ? null : "-TRYAGAIN the backup is not loaded yet: wait for it with RAFT.RESTORE CHECK\r\n"u8.ToArray();
+        }
+
         // RAFT.RESTORE PIECE restore-id offset chunk
         if (args.Count != 5 || !args.Is(1, "piece"u8) || !Numbers.TryParseInteger(args[3], out long offset))
             return null;
 
-        // The memory that the earlier chunks of this restore already take, beside the present data.
-        long loaded = services.Context.Replacement.Copy?.Databases.UsedMemory ?? 0;
-        long incoming = Math.Max(args[4].Length + loaded, offset == 0 ? DeclaredMemory(args[4]) : 0);
-        long capacity = DataCapacity(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
-        return incoming <= capacity - services.UsedMemory ? null : Encoding.ASCII.GetBytes(
+        int length = args[4].Length;
+        RaftReplica replica = services.Host.Replica;
+        Volatile.Write(ref _admittedBytes, Math.Clamp(offset, 0, HeapBudget.Memory) + length);
+        return replica.Read(_ => replica.Disk.HasSpaceForData(length), true)
+            ? CheckMemory(copy, Math.Max(length, offset == 0 ? DeclaredMemory(args[4]) : 0))
+            : "-MISCONF the disks have no room for the backup. Cancel it with RAFT.RESTORE ABORT\r\n"u8.ToArray();
+    }
+
+    /// <summary>The error if so many bytes do not fit beside the present data and the earlier chunks.</summary>
+    private byte[]? CheckMemory(IncomingCopy? copy, long bytes)
+    {
+        long capacity = HeapBudget.DataCapacity(HeapBudget.Memory);
+        long free = capacity - services.UsedMemory - (copy?.UsedMemory ?? 0);
+        return bytes <= free && copy is not { IsTooLarge: true } ? null : Encoding.ASCII.GetBytes(
             $"-OOM this node has memory for {InfoText.HumanBytes(capacity)} of data, which the backup and the present data "
             + "exceed. Cancel the restore with RAFT.RESTORE ABORT\r\n");
     }

@@ -158,7 +158,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
     private void CheckCapacity(string node, RaftInfo info, long incoming, long size)
     {
         long used = info.Number("used_memory");
-        long capacity = RestoreAdmission.DataCapacity(info.Number("total_system_memory"));
+        long capacity = HeapBudget.DataCapacity(info.Number("total_system_memory"));
         if (capacity > 0 && used + incoming > capacity)
         {
             throw new IOException($"{node} has memory for {InfoText.HumanBytes(capacity)} of data, and would need "

@@ -21,7 +21,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         _consensus = services.Host.Consensus;
         _state = services.Context.SourceState;
         _replicas = services.Replicas;
-        _connector = new SourceConnector(_consensus, services.Host.Self, services.Context, options,
+        _connector = new SourceConnector(services.Host, services.Context, options,
             (address, cancellation) =>
                 services.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
             services.Loggers.CreateRaftLogger<SourceConnector>());
@@ -30,6 +30,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         services.Hooks.CheckRequest = filter.Refusal;
         services.ExternalReplication = this;
         services.NodeSubcommands["replicas"] = RenewFeed;
+        services.NodeSubcommands["memory"] = SourceAdmission.ReplyMemory;
         services.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
             ("sync_partial_ok", _replicas.PartialSyncCount),

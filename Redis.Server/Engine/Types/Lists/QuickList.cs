@@ -13,7 +13,7 @@ internal sealed class QuickList : RedisObject
     // The minimum of list-max-listpack-size.
     private const int MinFill = -5;
 
-    private readonly int _fill;
+    private int _fill;
     private QuickListNode? _head;
     private QuickListNode? _tail;
     private int _count;
@@ -52,6 +52,9 @@ internal sealed class QuickList : RedisObject
 
     public QuickListCursor Last =>
         _tail == null ? default : new QuickListCursor(_tail, _tail.Count - 1, _tail.Pack.Last);
+
+    /// <summary>Gives a list that was just loaded the <see cref="Fill"/> that it was saved with.</summary>
+    public void RestoreFill(int fill) => _fill = fill;
 
     public override RedisObject Clone()
     {

@@ -92,6 +92,7 @@ internal sealed class RestoreState(CommandContext context)
     /// Waits until the file is loaded. Returns an error reply, or null if <see cref="End"/> can follow.
     /// </summary>
     public string? Complete(long id) => Find(id) is not { } copy ? NotInProgress
+        : !copy.TryFinish() ? "OOM this node has no memory for the backup. Cancel the restore with RAFT.RESTORE ABORT"
         : copy.Complete() is { } refusal ? $"ERR {refusal}" : null;
 
     /// <summary>Switches to the restored keys, users, functions and scripts. Returns an error reply, or null.</summary>

@@ -18,6 +18,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
     private readonly SourceCommands _commands = new(context);
 
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly HeapGuard _heap = new();
     private ReplicationSource _position = new(SourceId: 0, Host: "", Port: 0);
     private byte[] _buffer = new byte[2 * ReadSize];
     private int _length;
@@ -94,6 +95,7 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
         if (commands.IsEmpty)
             return;
 
+        _heap.OnAllocating(commands.Length);
         runOnApplyThread(() =>
         {
             int version = context.Version;

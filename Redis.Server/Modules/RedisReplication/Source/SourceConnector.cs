@@ -15,7 +15,7 @@ internal sealed class SourceConnector : IDisposable
 
     private readonly Lock _lock = new();
     private readonly IConsensus _consensus;
-    private readonly NodeIdentity _self;
+    private readonly IServerHost _host;
     private readonly CommandContext _context;
     private readonly ServerOptions _options;
     private readonly TransportDialer _dial;
@@ -27,16 +27,18 @@ internal sealed class SourceConnector : IDisposable
     private volatile SourceLink? _link;
 
     public SourceConnector(
-        IConsensus consensus, NodeIdentity self, CommandContext context, ServerOptions options, TransportDialer dial,
-        ILogger logger)
+        IServerHost host, CommandContext context, ServerOptions options, TransportDialer dial, ILogger logger)
     {
-        _consensus = consensus;
-        _self = self;
+        _consensus = host.Consensus;
+        _host = host;
         _context = context;
         _options = options;
         _dial = dial;
         _logger = logger;
         context.SourceState.Changed += OnSourceChanged;
+
+        // After a restart with more memory, a replay of the log would load the copy that the cluster has refused.
+        context.SourceState.CopyWithdrawn += () => _ = host.Snapshots.TakeAsync(keepsTail: false, waits: true);
     }
 
     /// <summary>The current link, or null. Thread-safe.</summary>
@@ -113,12 +115,21 @@ internal sealed class SourceConnector : IDisposable
                 return "this node is not the leader";
             }
 
+            SourceAdmission admission =
+                await SourceAdmission.CreateAsync(_host, _options.Raft.ConnectionTimeout).ConfigureAwait(false);
+            if (_context.Replacement.Copy is { IsTooLarge: true } copy && admission.CheckCopy(copy, 0) is { } refusal)
+            {
+                await proposer.AddAsync(SourceStep.Refused, 0, ByteText.Encode(refusal)).ConfigureAwait(false);
+                return refusal;
+            }
+
             // Discard the partial RDB file of a full sync that an earlier link did not finish.
             if (_context.Replacement.Copy is not null)
                 await proposer.AddAsync(SourceStep.FullSyncAborted, 0, default).ConfigureAwait(false);
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);
-            using SourceLink link = new(source, _self.ClusterId, _context, proposer, transport, _options, _logger);
+            using SourceLink link =
+                new(source, _host.Self.ClusterId, _context, proposer, admission, transport, _options, _logger);
             using CancellationTokenRegistration closing = stop.Register(transport.Shutdown);
             _link = link;
             await link.RunAsync().ConfigureAwait(false);

@@ -44,6 +44,7 @@ internal sealed class SourceLink : IDisposable
     private readonly string _clusterId;
     private readonly CommandContext _context;
     private readonly SourceProposer _proposer;
+    private readonly SourceAdmission _admission;
     private readonly ServerOptions _options;
     private readonly Transport _transport;
     private readonly ILogger _logger;
@@ -56,16 +57,18 @@ internal sealed class SourceLink : IDisposable
     /// <param name="clusterId">This cluster's id.</param>
     /// <param name="context">The replicated state, to which the proposed entries are applied.</param>
     /// <param name="proposer">Proposes the received data as log entries.</param>
+    /// <param name="admission">Checks that the data fits before it is proposed.</param>
     /// <param name="transport">The connection, which the link owns.</param>
     /// <param name="options">Credentials and timeouts.</param>
     /// <param name="logger">Logs the progress of syncs.</param>
     public SourceLink(ReplicationSource source, string clusterId, CommandContext context, SourceProposer proposer,
-        Transport transport, ServerOptions options, ILogger logger)
+        SourceAdmission admission, Transport transport, ServerOptions options, ILogger logger)
     {
         _source = source;
         _clusterId = clusterId;
         _context = context;
         _proposer = proposer;
+        _admission = admission;
         _transport = transport;
         _options = options;
         _logger = logger;
@@ -187,6 +190,12 @@ internal sealed class SourceLink : IDisposable
             throw new IOException($"it announced its RDB file with '{announced}'");
         }
 
+        // A node can drop chunks that do not fit, but must obey the next entry. So load the whole file here first.
+        await _proposer.SettledAsync().ConfigureAwait(false);
+        while (_context.Replacement.Copy is { IsIdle: false })
+            await Task.Delay(RetryDelay).ConfigureAwait(false);
+
+        await CheckCopyAsync(0).ConfigureAwait(false);
         await _proposer.AddAsync(SourceStep.FullSyncCompleted, offset, Encoding.ASCII.GetBytes(replicationId))
             .ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
@@ -233,14 +242,19 @@ internal sealed class SourceLink : IDisposable
         while (_context.Replacement.Copy is { IsFull: true })
             await Task.Delay(RetryDelay).ConfigureAwait(false);
 
-        if (_context.Replacement.Copy?.Refusal is { } refusal)
-            await RefuseAsync(refusal).ConfigureAwait(false);
-
+        await CheckCopyAsync(length).ConfigureAwait(false);
         if (length > 0)
         {
             await _proposer.AddAsync(SourceStep.FullSyncChunk, 0, _input.Unread[..length]).ConfigureAwait(false);
             _input.Take(length);
         }
+    }
+
+    private Task CheckCopyAsync(int length)
+    {
+        IncomingCopy? copy = _context.Replacement.Copy;
+        return (copy?.Refusal ?? _admission.CheckCopy(copy, length)) is { } refusal
+            ? RefuseAsync(refusal) : Task.CompletedTask;
     }
 
     /// <summary>Proposes commands as they arrive, and keeps each transaction in one entry.</summary>
@@ -257,7 +271,7 @@ internal sealed class SourceLink : IDisposable
             int complete = 0;
             bool isAckRequested = false;
             string? refusal = null;
-            while (refusal is null && complete < MaxTransactionLength
+            while (refusal is null && HasRoomAfter(complete)
                 && _parser.Parse(_input.Unread.Span[read..], out int length) is var status
                 && status != ParseStatus.Incomplete)
             {
@@ -268,12 +282,18 @@ internal sealed class SourceLink : IDisposable
                 complete = (isInTransaction && read < MaxTransactionLength) || refusal is not null ? complete : read;
             }
 
-            bool needsMoreInput = complete < MaxTransactionLength;
+            bool needsMoreInput = HasRoomAfter(complete);
             if (needsMoreInput && _input.Unread.Length - read > MaxCommandLength)
                 refusal ??= $"the source ran a command of more than {MaxCommandLength >> 20} MB";
 
+            if (needsMoreInput)
+                refusal ??= _admission.CheckInput(_input.Unread.Length - complete);
+
             if (complete > 0)
             {
+                if (await _admission.AdmitAsync(complete, read > complete, _proposer).ConfigureAwait(false) is { } lack)
+                    await RefuseAsync(lack).ConfigureAwait(false);
+
                 Action? applied = isAckRequested ? Acknowledge : null;
                 await _proposer.AddAsync(SourceStep.Commands, offset, _input.Unread[..complete], applied)
                     .ConfigureAwait(false);
@@ -288,6 +308,8 @@ internal sealed class SourceLink : IDisposable
             if (needsMoreInput)
                 await _input.ReceiveAsync().ConfigureAwait(false);
         }
+
+        bool HasRoomAfter(int length) => length == 0 || (length < MaxTransactionLength && !_admission.IsBatchFull);
     }
 
     /// <summary>
@@ -305,7 +327,14 @@ internal sealed class SourceLink : IDisposable
             case SourceCommandKind.Run when _context.Table.Lookup(args) is { } newer && newer.Since > _context.Version:
                 throw new IOException($"it ran '{newer.FullName}', which requires all nodes to run this release");
             case SourceCommandKind.Run:
-                return SourceCommandClassifier.Resolve(_context, args, database, out _);
+                if (SourceCommandClassifier.Resolve(_context, args, database, out Command? command) is { } reason)
+                    return reason;
+
+                _admission.Inspect(args, command!.Has(CommandFlags.DenyOom));
+                break;
+            case SourceCommandKind.Newer:
+                _admission.Inspect(args, addsData: true);
+                break;
             case SourceCommandKind.Select:
                 database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
                 break;

@@ -10,6 +10,7 @@ namespace Redis.Server.Modules.RedisReplication;
 internal sealed class SourceProposer(IConsensus consensus, long sourceId)
 {
     private const long MaxPendingBytes = 8 * 1024 * 1024;
+    private const long TimeoutMilliseconds = 60_000;
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly Lock _lock = new();
@@ -24,18 +25,20 @@ internal sealed class SourceProposer(IConsensus consensus, long sourceId)
     /// <param name="offset">The replication offset before the step.</param>
     /// <param name="bytes">Its data.</param>
     /// <param name="onOutcome">Called on the apply thread when the step's outcome is known.</param>
-    /// <exception cref="IOException">This node is no longer the leader.</exception>
+    /// <exception cref="IOException">This node is no longer the leader, or its log stays full.</exception>
     public async ValueTask AddAsync(SourceStep step, long offset, ReadOnlyMemory<byte> bytes, Action? onOutcome = null)
     {
         await WaitUntilPendingAsync(MaxPendingBytes).ConfigureAwait(false);
         byte[] payload = SourcePayload.Build(step, sourceId, offset, bytes.Span);
         AddPending(payload.Length);
+        long deadline = Environment.TickCount64 + TimeoutMilliseconds;
         while (!consensus.ProposeAsLeader(payload, fate => OnOutcome(fate, payload.Length, onOutcome)))
         {
-            if (consensus.State.Role != Raft.Core.RaftRole.Leader)
+            bool isLeader = consensus.State.Role == RaftRole.Leader;
+            if (!isLeader || Environment.TickCount64 > deadline)
             {
                 AddPending(-payload.Length);
-                throw NotLeaderError();
+                throw isLeader ? new IOException("the log has no room for its data") : NotLeaderError();
             }
 
             await Task.Delay(RetryDelay).ConfigureAwait(false); // the leader is overloaded or transferring leadership

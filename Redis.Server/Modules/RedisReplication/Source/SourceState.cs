@@ -18,6 +18,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     // Loads the RDB file of a full sync into separate databases (its Copy), and swaps them in at the end (Adopt).
     private readonly DataReplacement _replacement = context.Replacement;
     private volatile ReplicationSource? _source;
+    private volatile IncomingCopy? _unloadedCopy;
 
     /// <summary>The upstream Redis; null if there is none, and clients may write. Thread-safe.</summary>
     public ReplicationSource? Source
@@ -36,9 +37,20 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// <summary>Raised when the source is set, replaced or removed, or replication from it has failed.</summary>
     public event Action? Changed;
 
+    /// <summary>Raised when the leader's refusal has ended <see cref="AwaitsWithdrawal"/>.</summary>
+    public event Action? CopyWithdrawn;
+
+    /// <summary>
+    /// Whether a leader of an earlier release has completed a full sync that does not fit in this node's memory. If it
+    /// fitted nowhere, nothing has built on it, and the next step is a new leader's refusal. Any other step means that
+    /// the cluster may have used the copy, and stops this node. Thread-safe.
+    /// </summary>
+    public bool AwaitsWithdrawal => _unloadedCopy is { } copy && copy == _replacement.Copy;
+
     /// <summary>REPLICAOF host port.</summary>
     public void Follow(string host, int port)
     {
+        ThrowIfCopyIsMissing();
         _replacement.DropCopy();
         context.Waiting.UnblockAll();
         Source = new ReplicationSource(context.Entry.Index, host, port);
@@ -47,6 +59,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// <summary>REPLICAOF NO ONE: keeps the data and makes it writable.</summary>
     public void End()
     {
+        ThrowIfCopyIsMissing();
         _replacement.DropCopy();
         Source = null;
     }
@@ -71,6 +84,11 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
             return; // the entry was proposed for a source that has since been abandoned
 
         ReadOnlySpan<byte> bytes = payload[SourcePayload.HeaderSize..];
+        bool isWithdrawal = AwaitsWithdrawal && SourcePayload.StepOf(payload) == SourceStep.Refused
+            && ByteText.Decode(bytes).StartsWith(SourceAdmission.CopyTooLarge, StringComparison.Ordinal);
+        if (!isWithdrawal)
+            ThrowIfCopyIsMissing();
+
         switch (SourcePayload.StepOf(payload))
         {
             case SourceStep.FullSyncStarted:
@@ -81,6 +99,10 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
                 break;
             case SourceStep.FullSyncAborted:
                 _replacement.DropCopy();
+                break;
+            case SourceStep.FullSyncCompleted
+                when context.Version < GroupVersion.CheckedFullSyncs && _replacement.Copy?.TryFinish() == false:
+                _unloadedCopy = _replacement.Copy;
                 break;
             case SourceStep.FullSyncCompleted when _replacement.Copy is { } copy:
                 string? refusal = _replacement.Adopt(copy);
@@ -105,6 +127,9 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
             case SourceStep.Refused:
                 _replacement.DropCopy();
                 Source = source with { StopReason = ByteText.Decode(bytes) };
+                if (isWithdrawal)
+                    CopyWithdrawn?.Invoke();
+
                 break;
         }
     }
@@ -124,6 +149,12 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     {
         _replacement.DropCopy();
         Source = extras.Find(Field) is { } bytes ? Read(ByteText.Decode(bytes)) : null;
+    }
+
+    private void ThrowIfCopyIsMissing()
+    {
+        if (AwaitsWithdrawal)
+            throw new InsufficientMemoryException("The copy of the upstream Redis does not fit in memory");
     }
 
     private static ReplicationSource Read(string text)

@@ -19,11 +19,17 @@ internal static class ImportCommand
 
         // Refuse when out of memory, as Redis does for RESTORE. The keys stay in the source group, which reports the
         // error.
-        if (notLeader is null && client.Services.IsOutOfMemory)
+        int length = args.TotalLength;
+        if (notLeader is null && (client.Services.IsOutOfMemory
+            || client.Services.UsedMemory + length > HeapBudget.DataCapacity(HeapBudget.Memory)))
         {
             reply.Raw(Gate.OutOfMemory);
             return true;
         }
+
+        RaftReplica replica = client.Services.Host.Replica;
+        if (notLeader is null && !replica.Read(_ => replica.Disk.HasSpaceForData(length), true))
+            return ShardCommands.Fail(reply, "MISCONF The disks of the importing group are nearly full");
 
         if (ImportRequest.Read(args, out string error) is { } entry && notLeader is null)
             return ShardCommands.Propose(client, entry);

@@ -1,0 +1,169 @@
+using NUnit.Framework;
+using Raft.Core;
+using Raft.Storage;
+using Redis.Server.Engine;
+using Redis.Server.Protocol;
+using Redis.Server.Tests.Replication;
+using Redis.Server.Tests.Simulation;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Tests.Cluster;
+
+/// <summary>Data that does not fit is refused on every way in, and the cluster keeps its own.</summary>
+[TestFixture]
+internal sealed class IncomingDataTests() : FreshCluster(0, "--raft.log-fsync", "no")
+{
+    private const int Megabyte = 1 << 20;
+
+    // 96 MB, of which data may take half.
+    private static readonly Dictionary<string, string> SmallHeap = new() { ["DOTNET_GCHeapHardLimit"] = "6000000" };
+
+    [Test]
+    public void KeysOfAnotherGroup_AreRefused_WhenTheDiskIsNearlyFull()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        cluster[1].FillDisk(Megabyte / 2);
+        cluster.RunFor(500);
+
+        Assert.That(cluster[1].Call("RAFT.IMPORT 1 0 key dump"), Does.StartWith("-MISCONF"));
+        Assert.That(cluster[1].Call("RAFT.RESTORE PIECE 1 0 bytes"), Does.StartWith("-MISCONF"));
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task AnUpstreamRedis_IsFollowedOnlyWhileItsDataFitsInTheSmallestNode()
+    {
+        TestNode leader = await Cluster.AddAsync();
+        TestNode small = await StartAsync(Cluster.Place("small", LoopbackPorts.Next()));
+        await Cluster.FormAsync();
+        using FakeMaster huge = new(output => WriteKeys(output, 120)), fitting = new(output => WriteKeys(output, 30));
+        await leader.AskAsync("SET", "own", "1");
+
+        await leader.AskAsync("REPLICAOF", "127.0.0.1", $"{huge.Port}");
+        await leader.PrintedAsync($"{huge.Port} cannot be followed: its data does not fit");
+        Assert.That(await small.AskAsync("GET", "own"), Is.EqualTo("$1"));
+
+        await leader.AskAsync("REPLICAOF", "127.0.0.1", $"{fitting.Port}");
+        await leader.PrintedAsync("finished: 30 keys");
+        await fitting.SayAsync($"SETRANGE fits {Megabyte} x");
+        await Eventually.TrueAsync("the write", async () => await small.AskAsync("DBSIZE") == ":31");
+        await fitting.SayAsync($"SETRANGE exceeds {100 * Megabyte} x");
+        await leader.PrintedAsync("its writes do not fit");
+
+        // The data fits once, but not twice.
+        await leader.AskAsync("REPLICAOF", "127.0.0.1", $"{fitting.Port}");
+        await leader.PrintedAsync($"{fitting.Port} cannot be followed: its data does not fit");
+        await small.TerminateAsync();
+        await StartAsync(small);
+        await Eventually.TrueAsync("the replay", async () => await small.AskAsync("DBSIZE") == ":31");
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task AFileThatExpandsBeyondTheMemory_IsNeitherImportedNorRestored()
+    {
+        TestNode node = Cluster.Place("node", LoopbackPorts.Next());
+        string path = Path.Combine(Directory.CreateDirectory(node.Directory).FullName, "dump.rdb");
+        byte[] file = CreateFile();
+        await File.WriteAllBytesAsync(path, file);
+        await StartAsync(node);
+        Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT"), Does.Contain("more data than this node has memory"));
+
+        await node.TerminateAsync();
+        File.Delete(path);
+        await StartAsync(node);
+        await Cluster.FormAsync();
+        string id = (await node.AskAsync("RAFT.RESTORE", "BEGIN")).TrimStart(':');
+        using RespWriter request = new();
+        request.ArrayHeader(5);
+        foreach (string word in (string[])["RAFT.RESTORE", "PIECE", id, "0"])
+            request.BulkString(word);
+
+        request.BulkString(file);
+        using LeaderLink link = new(NodeAccess.Plain, [node.Address]);
+        Assert.That(link.Call(request.WrittenMemory).IsError, Is.False);
+
+        Assert.That(await node.AskAsync("RAFT.RESTORE", "END", id), Does.Match("^-(TRYAGAIN|OOM)"));
+        Assert.That(await node.AskAsync("RAFT.RESTORE", "CHECK", id), Does.StartWith("-OOM"));
+        Assert.That(await node.AskAsync("RAFT.RESTORE", "END", id), Does.StartWith("-OOM"));
+        await node.AskAsync("RAFT.RESTORE", "ABORT");
+        Assert.That(await node.AskAsync("SET", "own", "1"), Is.EqualTo("+OK"));
+    }
+
+    [Test]
+    [Category("Long")]
+    public async Task AnUncheckedFullSyncInTheLog_IsWithdrawn_UnlessTheClusterHasUsedIt([Values] bool wasUsed)
+    {
+        TestNode node = Cluster.Place("node", LoopbackPorts.Next());
+        const int source = 4; // the index of REPLICAOF
+        WriteLog(node,
+        [
+            [EntryPayload.Version, GroupVersion.CheckedFullSyncs - 1],
+            RespClient.Request(["SET", "own", "1"]).ToArray(),
+            RespClient.Request(["REPLICAOF", "127.0.0.1", $"{LoopbackPorts.Next()}"]).ToArray(),
+            SourcePayload.Build(SourceStep.FullSyncStarted, source, 0, default),
+            SourcePayload.Build(SourceStep.FullSyncChunk, source, 0, CreateFile()),
+            SourcePayload.Build(SourceStep.FullSyncCompleted, source, 0, "id"u8),
+            wasUsed ? RespClient.Request(["REPLICAOF", "NO", "ONE"]).ToArray() : EntryPayload.TickBytes,
+        ]);
+
+        node.Start(SmallHeap);
+        if (wasUsed)
+        {
+            Assert.That(await node.Process.ExitAsync(), Is.EqualTo(7));
+        }
+        else
+        {
+            await node.PrintedAsync("Snapshot up to entry");
+            Assert.That(await node.AskAsync("GET", "own"), Is.EqualTo("$1"));
+            await node.TerminateAsync();
+        }
+
+        node.Start();
+        await node.ReadyAsync();
+        await Eventually.TrueAsync("the data", async () => await node.AskAsync("DBSIZE") == (wasUsed ? ":120" : ":1"));
+    }
+
+    private static async Task<TestNode> StartAsync(TestNode node)
+    {
+        node.Start(SmallHeap);
+        await node.ReadyAsync();
+        return node;
+    }
+
+    /// <summary>Writes keys of a megabyte each, which compress well.</summary>
+    private static void WriteKeys(RdbOutput output, int count)
+    {
+        using RdbOutput value = new(compress: true);
+        value.String(new byte[Megabyte]);
+        for (int i = 0; i < count; i++)
+        {
+            RdbFile.WriteKey(output, ByteText.Encode($"key{i}"), RdbType.String, expiry: -1);
+            output.Raw(value.Written);
+        }
+    }
+
+    private static byte[] CreateFile()
+    {
+        using RdbOutput output = new(compress: false);
+        RdbFile.WriteHeader(output, []);
+        WriteKeys(output, 120);
+        output.Byte((byte)RdbOpcode.Eof);
+        output.Int64LittleEndian(0); // no checksum
+        return output.Written.ToArray();
+    }
+
+    private static void WriteLog(TestNode node, byte[][] payloads)
+    {
+        string cluster = ReplicaFiles.NewClusterId();
+        using DataDirectory directory = DataDirectory.Open(node.Directory, new PosixDisk());
+        using MetadataFile metadata = MetadataFile.Open(directory);
+        metadata.Save(metadata.Current with { ClusterId = cluster, NodeId = 1, Term = 1 });
+        using RaftLog log =
+            RaftLog.Open(directory, new RaftLogOptions { ClusterId = cluster, NodeId = 1, FileName = "redisraft.db" });
+        byte[] members = ClusterConfiguration.Empty.With(new(1, true, node.Address, metadata.Current.StoreId)).Encode();
+        log.Append(new LogEntry(new EntryId(1, 1), EntryType.Configuration, 0, members));
+        foreach (byte[] payload in payloads)
+            log.Append(new LogEntry(new EntryId(1, log.Last.Index + 1), EntryType.Application, 0, payload));
+    }
+}

@@ -1,0 +1,32 @@
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Ends a load shortly before it exhausts the heap. Catching the runtime's exception is not enough: it may hit any
+/// other thread first, and end the process. Used by one thread.
+/// </summary>
+internal sealed class HeapGuard
+{
+    private const long CheckIntervalBytes = 128 * 1024;
+    private const long MaxHeadroom = 128 << 20;
+
+    private readonly long _memory = HeapBudget.Memory;
+    private long _uncheckedBytes;
+
+    /// <exception cref="InsufficientMemoryException">The rest of the process would have too little left.</exception>
+    public void OnAllocating(long bytes)
+    {
+        _uncheckedBytes += bytes;
+        if (_uncheckedBytes < CheckIntervalBytes)
+            return;
+
+        _uncheckedBytes = 0;
+        long headroom = Math.Min(_memory / 6, MaxHeadroom);
+        if (GC.GetTotalMemory(forceFullCollection: false) + bytes <= _memory - headroom)
+            return;
+
+        // The second limit is lower, so that a nearly full heap is not collected at every check.
+        GC.Collect();
+        if (GC.GetTotalMemory(forceFullCollection: false) + bytes > _memory - headroom - (headroom / 8))
+            throw new InsufficientMemoryException($"its {InfoText.HumanBytes(_memory)} of memory are nearly used up");
+    }
+}

@@ -1,0 +1,134 @@
+using System.Globalization;
+using Raft.Storage;
+
+namespace Redis.Server.Modules.RedisReplication;
+
+/// <summary>
+/// The leader's check of memory and disk space for what an upstream Redis sends. maxmemory does not apply to it, but a
+/// committed entry that exhausts the memory would stop every node, and again at each start. Used by one link.
+/// </summary>
+/// <param name="host">This node.</param>
+/// <param name="capacity">The bytes of data that the member with the least memory can hold.</param>
+internal sealed class SourceAdmission(IServerHost host, long capacity)
+{
+    /// <summary>How the reason begins when a full sync is refused for lack of memory. The log records it.</summary>
+    public const string CopyTooLarge = "its data does not fit in memory";
+
+    // A command is in memory three times: as input, as an entry and as a value.
+    private const int CommandCopies = 3;
+
+    // Small elements take up to this many times their bytes in a command.
+    private const int MaxExpansion = 8;
+    private const int MinTrackedLength = 4096;
+    private const int MaxTrackedKeys = 16 * 1024;
+    private const long MaxPaddingPerEntry = 1 << 20;
+
+    // SETRANGE and SETBIT pad a string up to their offset. These are the highest offsets so far, by the key's hash.
+    private readonly Dictionary<ulong, long> _lengths = [];
+
+    // Of the commands that were inspected, but not yet admitted.
+    private long _padding;
+    private bool _addsData;
+
+    // The most memory that may be in use once the admitted commands are applied.
+    private long _projected;
+
+    /// <summary>Whether the inspected commands should be admitted before any more are added to them.</summary>
+    public bool IsBatchFull => _padding > MaxPaddingPerEntry;
+
+    private string Shortage => $"a node has memory for {InfoText.HumanBytes(capacity)} of data, and the cluster "
+        + $"holds {InfoText.HumanBytes(host.UsedMemory)}. Give the nodes more memory";
+
+    /// <summary>Asks the members for their memory. One that does not tell is assumed to have enough.</summary>
+    public static async Task<SourceAdmission> CreateAsync(IServerHost host, TimeSpan timeout)
+    {
+        using CancellationTokenSource limit = Platform.NewTimeout(timeout);
+        long[] others = await Task.WhenAll(host.Group.LeaderFirst
+            .Where(member => member.Id != host.Self.NodeId && host.Mesh.IsConnected(member.Id))
+            .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
+        return new SourceAdmission(host, HeapBudget.DataCapacity(others.Append(HeapBudget.Memory).Min()));
+
+        async Task<long> AskAsync(string address)
+        {
+            try
+            {
+                RespReply reply = await host.NodeClient.CallAsync(address, ["RAFT.NODE", "MEMORY"], limit.Token)
+                    .ConfigureAwait(false);
+                return long.TryParse(reply.Text, CultureInfo.InvariantCulture, out long bytes) ? bytes : long.MaxValue;
+            }
+            catch (Exception exception) when (exception is IOException or OperationCanceledException)
+            {
+                return long.MaxValue;
+            }
+        }
+    }
+
+    /// <summary>RAFT.NODE MEMORY: the memory of this process, in bytes.</summary>
+    public static bool ReplyMemory(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        reply.Integer(HeapBudget.Memory);
+        return true;
+    }
+
+    /// <summary>Why a full sync cannot continue with a chunk of this length, or null.</summary>
+    public string? CheckCopy(IncomingCopy? copy, int length)
+    {
+        if (copy is not null && (copy.IsTooLarge || host.UsedMemory + copy.UsedMemory > capacity))
+            return $"{CopyTooLarge} beside the cluster's: {Shortage}, or first run REPLICAOF NO ONE and FLUSHALL";
+
+        // Waiting would not help: the log cannot be compacted during a full sync.
+        return host.Replica.Read(_ => host.Replica.Disk.HasSpaceForData(length), true) ? null
+            : "its data does not fit on the nodes' disks, which need room for it in the log and in a snapshot";
+    }
+
+    /// <summary>Why no more of an unfinished command or transaction can be buffered, or null.</summary>
+    public string? CheckInput(int length) => length > MaxPaddingPerEntry ? Check((long)CommandCopies * length) : null;
+
+    /// <summary>Records a command for the next <see cref="AdmitAsync"/>.</summary>
+    public void Inspect(CommandArgs args, bool addsData)
+    {
+        _addsData |= addsData;
+        int unitsPerByte = args.Is(0, "setrange"u8) ? 1 : args.Is(0, "setbit"u8) ? 8 : 0;
+        if (unitsPerByte == 0 || !Numbers.TryParseInteger(args[2], out long offset))
+            return;
+
+        long length = Math.Min(offset / unitsPerByte, int.MaxValue);
+        ulong key = SipHash.Hash(args[1]);
+        long known = _lengths.GetValueOrDefault(key, MinTrackedLength);
+        if (length <= known)
+            return;
+
+        if (_lengths.Count == MaxTrackedKeys)
+            _lengths.Clear();
+
+        _lengths[key] = length;
+        _padding += length - known;
+    }
+
+    /// <summary>Returns why the inspected commands may not enter the log, or null.</summary>
+    /// <param name="length">Their bytes.</param>
+    /// <param name="isPartial">Whether the last of them are held back, because their transaction is unfinished.</param>
+    /// <param name="proposer">Has proposed the earlier commands.</param>
+    public async ValueTask<string?> AdmitAsync(int length, bool isPartial, SourceProposer proposer)
+    {
+        (long padding, bool addsData) = (_padding, _addsData);
+        if (!isPartial)
+            (_padding, _addsData) = (0, false);
+
+        if (!addsData)
+            return null;
+
+        long growth = ((long)MaxExpansion * length) + padding;
+        _projected = Math.Max(_projected, host.UsedMemory) + growth;
+        if (_projected <= capacity)
+            return null;
+
+        // The estimate is too high for a refusal, so measure what the earlier commands have really added.
+        await proposer.SettledAsync().ConfigureAwait(false);
+        _projected = host.UsedMemory + growth;
+        return Check(length + padding);
+    }
+
+    private string? Check(long bytes) =>
+        host.UsedMemory + bytes > capacity ? $"its writes do not fit in memory: {Shortage}" : null;
+}
