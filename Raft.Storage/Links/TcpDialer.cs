@@ -13,9 +13,11 @@ public static class TcpDialer
     private static readonly TimeSpan AttemptDelay = TimeSpan.FromMilliseconds(250);
 
     /// <summary>Connects to a host, with or without TLS.</summary>
-    /// <param name="host">A host name or an IP address.</param>
+    /// <param name="host">
+    /// A host name or an IP address. While the name servers are slow or down, a name's last known addresses are used.
+    /// </param>
     /// <param name="port">The TCP port.</param>
-    /// <param name="timeout">The limit for connecting, and again for the TLS handshake.</param>
+    /// <param name="timeout">The limit for connecting after the name lookup, and again for the TLS handshake.</param>
     /// <param name="tls">The TLS settings, or null for plain TCP.</param>
     /// <param name="cancellation">Cancels the attempt.</param>
     /// <param name="avoidsSocketLoop">
@@ -33,10 +35,10 @@ public static class TcpDialer
         Socket? socket = null;
         try
         {
+            IPAddress[] addresses = IPAddress.TryParse(host, out IPAddress? literal)
+                ? [literal] : await NameCache.Shared.ResolveAsync(host, cancellation).ConfigureAwait(false);
             using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             limit.CancelAfter(timeout);
-            IPAddress[] addresses = IPAddress.TryParse(host, out IPAddress? literal)
-                ? [literal] : await Dns.GetHostAddressesAsync(host, limit.Token).ConfigureAwait(false);
             socket = await ConnectToAnyAsync(addresses, port, limit.Token).ConfigureAwait(false);
             if (tls is null)
                 return avoidsSocketLoop ? new SocketTransport(socket) : Transport.ForSocket(socket);
@@ -54,6 +56,18 @@ public static class TcpDialer
             socket?.Dispose();
             throw;
         }
+    }
+
+    /// <summary>
+    /// Records the address from which a trusted host has connected. It is dialled only if no name server answers and
+    /// this process has never resolved the host's name, as after a restart during their outage.
+    /// </summary>
+    /// <param name="host">The host's name.</param>
+    /// <param name="address">The source address of its connection.</param>
+    public static void AddHint(string host, IPAddress address)
+    {
+        if (!IPAddress.TryParse(host, out _))
+            NameCache.Shared.AddHint(host, address);
     }
 
     /// <summary>

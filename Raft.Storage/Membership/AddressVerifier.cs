@@ -10,10 +10,9 @@ internal sealed class AddressVerifier(MembershipContext context)
     /// <returns>Null if the process with this instance is at the address; otherwise what is wrong.</returns>
     public async Task<string?> VerifyInstanceAsync(string address, string instance)
     {
-        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ConnectTimeout);
         try
         {
-            MembershipReply reply = await context.Protocol.GetInstanceAsync(address, limit.Token).ConfigureAwait(false);
+            MembershipReply reply = await CallAsync(address, context.Protocol.GetInstanceAsync).ConfigureAwait(false);
             return reply.Status switch
             {
                 MembershipStatus.Done when reply.Text == instance || IsWithheld(reply) => null,
@@ -42,11 +41,11 @@ internal sealed class AddressVerifier(MembershipContext context)
         if (HostPort.AreSame(registered, address))
             return true;
 
-        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ConnectTimeout);
         try
         {
             MembershipReply reply =
-                await context.Protocol.GetInstanceAsync(registered, limit.Token).ConfigureAwait(false);
+                await CallAsync(registered, context.Protocol.GetInstanceAsync).ConfigureAwait(false);
+            using CancellationTokenSource limit = Platform.NewTimeout(NameCache.LookupTimeout);
             // Without an instance to compare, check whether both names resolve to a common address.
             return IsWithheld(reply)
                 ? (await HostNames.ResolveAsync(registered, limit.Token).ConfigureAwait(false))
@@ -70,10 +69,10 @@ internal sealed class AddressVerifier(MembershipContext context)
                 : await VerifyInstanceAsync(address, context.Instance).ConfigureAwait(false);
         }
 
-        using CancellationTokenSource limit = Platform.NewTimeout(context.Options.ConnectTimeout);
         try
         {
-            return await context.Protocol.HandshakeAsync(nodeId, address, limit.Token).ConfigureAwait(false)
+            return await CallAsync(address, (at, limit) => context.Protocol.HandshakeAsync(nodeId, at, limit))
+                .ConfigureAwait(false)
                 ? null
                 : $"address {address} leads to a node that says this one was removed";
         }
@@ -81,6 +80,28 @@ internal sealed class AddressVerifier(MembershipContext context)
         {
             return $"address {address} does not lead to node {nodeId}: {exception.Message}";
         }
+    }
+
+    /// <summary>
+    /// Makes a call within the connection timeout. If a slow name server has used that time up, repeats the call after
+    /// the lookup, because the refusal of an address is final.
+    /// </summary>
+    private async Task<T> CallAsync<T>(string address, Func<string, CancellationToken, Task<T>> call)
+    {
+        using CancellationTokenSource first = Platform.NewTimeout(context.Options.ConnectTimeout);
+        try
+        {
+            return await call(address, first.Token).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException
+            && HostPort.TryParse(address, out string host, out _))
+        {
+            if (!await NameCache.Shared.WaitForFirstLookupAsync(host).ConfigureAwait(false))
+                throw;
+        }
+
+        using CancellationTokenSource second = Platform.NewTimeout(context.Options.ConnectTimeout);
+        return await call(address, second.Token).ConfigureAwait(false);
     }
 
     /// <summary>

@@ -19,7 +19,8 @@ internal static class HostNames
         (string host, int port) = HostPort.Parse(address);
         try
         {
-            IPAddress[] found = await Dns.GetHostAddressesAsync(host, cancellation).ConfigureAwait(false);
+            IPAddress[] found = IPAddress.TryParse(host, out IPAddress? literal)
+                ? [literal] : await NameCache.Shared.LookUpAsync(host).WaitAsync(cancellation).ConfigureAwait(false);
             return [.. found.Select(one => Format(one, port)).Distinct().Order(StringComparer.Ordinal)];
         }
         catch (Exception exception) when (exception is SocketException or ArgumentException)

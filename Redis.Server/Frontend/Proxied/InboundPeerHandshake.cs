@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Net;
 using System.Text;
 using Raft.Storage;
 
@@ -96,6 +97,9 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
                 ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, from), services.Logger)
                 : Task.CompletedTask;
         }
+
+        if (transport.Remote is IPEndPoint source && HostPort.TryParse(address, out string host, out _))
+            TcpDialer.AddHint(host, source.Address);
 
         services.Host.Consensus.Connected(from, address);
         return PeerSession.RunAsync(transport, from, services.Host.Consensus, services.Logger);
