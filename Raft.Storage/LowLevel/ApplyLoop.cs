@@ -75,6 +75,9 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Whether the loop has failed or is disposed.</summary>
     internal bool HasStopped => _stopped.Task.IsCompleted;
 
+    /// <summary>The number of the running item; null while the loop is idle. An estimate on other threads.</summary>
+    internal long? RunningItem => _executor is { IsBusy: true } ? ExecutedCount : null;
+
     /// <summary>The replica that this loop belongs to.</summary>
     /// <exception cref="InvalidOperationException">No replica has been created with this loop yet.</exception>
     protected RaftReplica Replica =>

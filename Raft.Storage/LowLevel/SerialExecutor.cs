@@ -48,6 +48,9 @@ internal sealed class SerialExecutor : IDisposable
         }
     }
 
+    /// <summary>Whether work is running or about to run. Thread-safe.</summary>
+    public bool IsBusy => Volatile.Read(ref _state) != Idle;
+
     /// <summary>Until the result is disposed, work that this thread signals runs on the dedicated thread.</summary>
     public static InlineBan ForbidInline()
     {

@@ -6,8 +6,8 @@ namespace Raft.Storage.LowLevel;
 /// <summary>Whether a node can serve requests. Load balancers and rolling updates wait for that.</summary>
 /// <param name="Role">The node's role; null outside a cluster.</param>
 /// <param name="NotReadyReason">
-/// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, electing, disconnected or
-/// behind.
+/// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, electing, disconnected,
+/// stalled or behind.
 /// </param>
 /// <param name="WasRecentlyReady">
 /// Whether the node was ready within about the last request timeout. A load balancer uses this to keep a node through a
@@ -19,7 +19,7 @@ public readonly record struct NodeReadiness(RaftRole? Role, string? NotReadyReas
 /// <summary>
 /// Decides a node's <see cref="NodeReadiness"/>. A node is ready if it is not waiting to be promoted to voter, has
 /// loaded its data, reaches the leader, and has caught up since the last setback. A "setback" is a change of role, term
-/// or leader, or a request that timed out.
+/// or leader, a request that timed out, or a stall of the apply loop.
 /// </summary>
 internal sealed class ReadinessMonitor
 {
@@ -32,6 +32,8 @@ internal sealed class ReadinessMonitor
     // committed meanwhile.
     private static readonly TimeSpan MaxCatchUpTime = TimeSpan.FromSeconds(1);
 
+    private const long MinStallMilliseconds = 1000;
+
     private readonly MembershipContext _context;
     private readonly ClusterFormation _formation;
     private Completion _stateChanged = new();
@@ -39,15 +41,15 @@ internal sealed class ReadinessMonitor
     private long _readyAt = long.MinValue;
     private long _setbacksWhenCaughtUp = NotCaughtUp;
     private volatile bool _hasLoaded;
+    private volatile bool _isStalled;
+    private Progress _items;
+    private Progress _entries;
 
     public ReadinessMonitor(MembershipContext context, ClusterFormation formation)
     {
         (_context, _formation) = (context, formation);
-        context.Replica.StateChanged += _ =>
-        {
-            Interlocked.Increment(ref _stateChanges);
-            Interlocked.Exchange(ref _stateChanged, new Completion()).SetResult();
-        };
+        context.Replica.StateChanged += _ => OnStateChanged();
+        context.Replica.Housekeeping += DetectStall;
     }
 
     /// <summary>
@@ -81,6 +83,7 @@ internal sealed class ReadinessMonitor
             _ when state.Leader == 0 => "electing",
             _ when !_formation.IsComplete => "joining",
             _ when !_context.Replica.ReachesLeader => "disconnected",
+            _ when _isStalled => "stalled",
             _ => Volatile.Read(ref _setbacksWhenCaughtUp) == Setbacks ? null : "behind",
         };
         if (obstacle is null)
@@ -115,6 +118,31 @@ internal sealed class ReadinessMonitor
         }
     }
 
+    private void OnStateChanged()
+    {
+        Interlocked.Increment(ref _stateChanges);
+        Interlocked.Exchange(ref _stateChanged, new Completion()).SetResult();
+    }
+
+    /// <summary>
+    /// The apply loop is stalled if, for half the request timeout, it has run the same item or has applied none of the
+    /// committed entries. Nothing else reveals that: heartbeats continue, and requests do not time out while they wait
+    /// for the loop. Called under the consensus lock.
+    /// </summary>
+    private void DetectStall(RaftServer server)
+    {
+        ApplyLoop loop = _context.Replica.Loop;
+        long applied = loop.AppliedIndex;
+        long stalledFor = Math.Max(
+            _items.Sample(loop.RunningItem), _entries.Sample(applied < server.Cursors.Committed ? applied : null));
+        bool isStalled =
+            stalledFor >= Math.Max(MinStallMilliseconds, _context.Options.RequestTimeout.TotalMilliseconds / 2);
+        if (isStalled && !_isStalled)
+            OnStateChanged();
+
+        _isStalled = isStalled;
+    }
+
     /// <summary>
     /// Waits until this node has applied the leader's commit index. Returns false if that fails or is too slow, or if
     /// the node still awaits its promotion.
@@ -133,5 +161,21 @@ internal sealed class ReadinessMonitor
         return _context.Host.CatchUp(caughtUp.SetResult)
             && await caughtUp.Task.WaitAsync(stopping).ConfigureAwait(false)
             && Platform.TickCount - began < MaxCatchUpTime.TotalMilliseconds;
+    }
+
+    private struct Progress
+    {
+        private long? _position;
+        private long _since;
+
+        /// <summary>Returns the milliseconds spent at this position. Null means that there is nothing to do.</summary>
+        public long Sample(long? position)
+        {
+            long now = Platform.TickCount;
+            if (position is null || position != _position)
+                (_position, _since) = (position, now);
+
+            return now - _since;
+        }
     }
 }
