@@ -118,7 +118,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (server.Role == RaftRole.Leader)
             Append(server, log, pending);
         else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)
-            Send(link, queue, server.Term);
+            Send(link, queue, server.Term, server.Options.MaxEntryBytes);
 
         _isDelayed = _proposals.AnyUnsent;
     }
@@ -275,7 +275,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         server.Replicate();
     }
 
-    private void Send(IPeerLink link, IFrameQueue queue, long term)
+    private void Send(IPeerLink link, IFrameQueue queue, long term, long maxEntryBytes)
     {
         bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
         // Start over after a new connection, a new term or a lost large proposal. In all other cases, widen the resend
@@ -307,6 +307,14 @@ internal sealed class ProposalForwarder<TWaiter>(
             if (!wasSent && _isDelayed && host.IsWithdrawn(next.Waiter))
             {
                 host.OnRefused(next.Waiter, ProposalRefusal.Withdrawn);
+                _proposals.Drop();
+                continue;
+            }
+
+            // The leader could not even refuse a proposal that exceeds a frame: it would close the connection.
+            if (!wasSent && next.Payload.Length > maxEntryBytes)
+            {
+                host.OnRefused(next.Waiter, ProposalRefusal.TooLarge);
                 _proposals.Drop();
                 continue;
             }

@@ -16,6 +16,9 @@ internal sealed class FrameLane : IFrameLane
     private readonly CancellationTokenSource _stop = new();
     private volatile bool _hasEnded;
 
+    // Wakes the sender. The channel's own wait would continue on the thread pool, outside a simulator's control.
+    private Completion? _wakeUp;
+
     /// <param name="connect">Connects and runs the handshake.</param>
     public FrameLane(Func<CancellationToken, Task<Transport>> connect) => _ = RunAsync(connect);
 
@@ -27,20 +30,45 @@ internal sealed class FrameLane : IFrameLane
         PayloadBlock.Retain(payload);
         if (!_queue.Writer.TryWrite(new QueuedFrame(head, payload, tail)))
             PayloadBlock.Release(payload);
+
+        Wake();
     }
 
-    public void Dispose() => _stop.Cancel();
+    public void Dispose()
+    {
+        _stop.Cancel();
+        Wake();
+    }
+
+    private void Wake() => Interlocked.Exchange(ref _wakeUp, null)?.SetResult();
+
+    /// <summary>Waits for the next frame; null once the lane is stopped.</summary>
+    private async Task<QueuedFrame?> TakeAsync()
+    {
+        while (true)
+        {
+            Completion wakeUp = new();
+            Interlocked.Exchange(ref _wakeUp, wakeUp);
+            if (_stop.IsCancellationRequested)
+                return null;
+
+            if (_queue.Reader.TryRead(out QueuedFrame frame))
+                return frame;
+
+            await wakeUp.Task.ConfigureAwait(false);
+        }
+    }
 
     private async Task RunAsync(Func<CancellationToken, Task<Transport>> connect)
     {
-        await Task.Yield();
+        await Platform.Yield();
         Transport? transport = null;
         try
         {
             transport = await connect(_stop.Token).ConfigureAwait(false);
             using CancellationTokenRegistration closing = _stop.Token.Register(transport.Close);
             _ = DetectEndAsync(transport);
-            await foreach (QueuedFrame frame in _queue.Reader.ReadAllAsync(_stop.Token).ConfigureAwait(false))
+            while (await TakeAsync().ConfigureAwait(false) is { } frame)
             {
                 try
                 {
@@ -76,7 +104,7 @@ internal sealed class FrameLane : IFrameLane
             int count = Math.Min(PieceBytes, payload.Length);
             await transport.SendAsync(payload[..count]).ConfigureAwait(false);
             payload = payload[count..];
-            await Task.Yield();
+            await Platform.Yield();
         }
     }
 
@@ -93,7 +121,7 @@ internal sealed class FrameLane : IFrameLane
         }
 
         transport.Reader.Complete();
-        await _stop.CancelAsync().ConfigureAwait(false);
+        Dispose();
     }
 
     private readonly record struct QueuedFrame(byte[] Head, ReadOnlyMemory<byte> Payload, byte[] Tail);
