@@ -68,7 +68,9 @@ internal sealed class ChaosNode : IDisposable
     {
         HealthySince = 0; // closes by its previous process are noticed late
         _isStarting = true;
-        Server.Start();
+
+        // Large machines run several socket loops, so that network threads race with each other and the apply thread.
+        Server.Start(new Dictionary<string, string> { [SocketLoop.CountVariable] = Number % 2 == 1 ? "4" : "1" });
         Server.Process.Printed = Printed;
         MayBeDown = false;
         await Server.ReadyAsync();

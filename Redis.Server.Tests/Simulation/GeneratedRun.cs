@@ -112,6 +112,8 @@ internal sealed class GeneratedRun : IDisposable
         CheckSubscriberCounts();
         CheckLogIsQuiet();
         CheckNoFalseDamage();
+        if (_cluster.Members.FirstOrDefault(node => node.Server.Context.Databases.Watchers > 0) is { } watching)
+            throw new SimulationException("leak", $"n{watching.Id} watches keys without any client");
     }
 
     /// <summary>At rest, the replicated counts are those of the clients that are subscribed.</summary>
@@ -152,6 +154,10 @@ internal sealed class GeneratedRun : IDisposable
                 _clients.Connect(step.Words[0], _faults.NodeOf(step.Words[1]));
                 break;
             case "close":
+                _clients.Find(step.Words[0])?.Close();
+                break;
+            case "abort":
+                _clients.Find(step.Words[0])?.Connection.Socket?.Reset(TimeSpan.Zero);
                 _clients.Find(step.Words[0])?.Close();
                 break;
             case "stop-reading" or "resume-reading":

@@ -105,6 +105,9 @@ internal sealed class ServerScheduleGenerator
         if (choice < 5)
         {
             _unsent.Remove(client);
+            if (choice == 1)
+                Add($"abort {client}");
+
             Add(choice == 0 ? $"close {client}" : $"connect {client} {AnyNode()}");
         }
         else if (choice < 9)

@@ -48,10 +48,10 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
         _mesh = mesh;
         _clock = clock;
         _options = options;
-        Replica = new RaftReplica<Proposer>(
-            settings, this, applyLoop, snapshots, mesh, new ForwardingRules(watchCheck, writeAdmission));
-        Replica.StateChanged += OnStateChanged;
         Backpressure = new WriteBackpressure(() => options.ProxyResponseTimeout, Platform.Time);
+        Replica = new RaftReplica<Proposer>(
+            settings, this, applyLoop, snapshots, mesh, new ForwardingRules(watchCheck, writeAdmission, Backpressure));
+        Replica.StateChanged += OnStateChanged;
         _submitter = new RequestSubmitter(Replica, applyLoop, pause, counters, admission, redirection, watchCheck,
             writeAdmission, Backpressure, host, options, _tracing);
     }
@@ -210,9 +210,10 @@ internal sealed class Consensus : IConsensus, IReplicaHost<Proposer>, IDisposabl
     /// <summary>
     /// Whether a waiting proposal is to be dropped: true for a blocking command whose client has disconnected. The
     /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
+    /// Also true for any write of a killed client.
     /// </summary>
     bool IReplicaHost<Proposer>.IsWithdrawn(in Proposer waiter) =>
-        waiter is { Stream.IsGone: true, Request.MayBlock: true };
+        waiter is { Stream.IsGone: true, Request.MayBlock: true } or { Stream.IsKilled: true };
 
     void IReplicaHost<Proposer>.OnCommitted(in LogEntry entry, ProposalId id, in Proposer waiter) =>
         _applyLoop.Add(Work.Apply(

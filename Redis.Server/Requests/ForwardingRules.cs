@@ -10,7 +10,8 @@ namespace Redis.Server;
 /// the entry omits these keys ("uncarried watches"), and the leader checks them instead
 /// (<see cref="LegacyWatchCheck"/>).
 /// </summary>
-internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmission writeAdmission)
+internal sealed class ForwardingRules(
+    LegacyWatchCheck watchCheck, WriteAdmission writeAdmission, WriteBackpressure backpressure)
     : IProposalAdmission<Proposer>
 {
     /// <summary>
@@ -32,9 +33,13 @@ internal sealed class ForwardingRules(LegacyWatchCheck watchCheck, WriteAdmissio
 
     /// <summary>On the leader: checks the condition that a follower sent, if any, then disk space and memory.</summary>
     public ProposalRefusal Admit(
-        RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
-        condition is WatchCondition watched && !watchCheck.AreUnchanged(watched, server, log) ? ProposalRefusal.Aborted
+        RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload)
+    {
+        backpressure.OnProposed(payload.Length);
+        return condition is WatchCondition watched && !watchCheck.AreUnchanged(watched, server, log)
+            ? ProposalRefusal.Aborted
             : writeAdmission.Check(payload);
+    }
 
     /// <summary>On the leader: checks the watched keys of a queued transaction from one of its own clients.</summary>
     public ProposalRefusal Admit(RaftServer server, RaftLog log, in Proposer waiter) =>

@@ -222,6 +222,7 @@ internal sealed class RequestSubmitter(RaftReplica<Proposer> replica, ServerAppl
 
             // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
             // leadership or is overloaded.
+            backpressure.OnProposed(write.Length);
             replica.Forward(Pack(write, hasProposalId: true), new Proposer(stream, write.Number));
         }
 

@@ -46,7 +46,7 @@ internal sealed class ClientMaintenance(
         long now = Platform.TickCount;
         foreach (ClientConnection client in clients.InAnyOrder)
         {
-            if (idle > 0 && now - client.Session.LastActiveAt > idle && client.MayTimeOut)
+            if (idle > 0 && client.SampleIdleTime(now) > idle)
                 client.Kill();
             else
                 client.ApplySide.KillIfTooSlow();

@@ -55,6 +55,9 @@ internal sealed class LocalClient(ClientServices services, ClientConnection conn
 
     public bool ExecuteLocal(ClientRequest request, RespWriter reply)
     {
+        if (Requests.IsKilled)
+            return true;
+
         RequestParser parser = services.LocalParser;
         ReadOnlySpan<byte> frame = request.Payload.Span;
         parser.Parse(frame, out _);

@@ -11,8 +11,8 @@ internal static class ConnectionCommands
     /// <summary>The handshake with which another node turns its connection into a peer link.</summary>
     public static Command Peer { get; } = new(
         PeerHandshake.CommandName, -6,
-        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local, AclCategories.None,
-        handler: null);
+        CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local | CommandFlags.AllowBusy,
+        AclCategories.None, handler: null);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -139,9 +139,7 @@ internal static class ConnectionCommands
     private static bool TryAuthenticate(ClientConnection client, ReadOnlySpan<byte> command, ReadOnlySpan<byte> user,
         ReadOnlySpan<byte> password, RespWriter reply)
     {
-        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users.
-        AclUser? node = client.Services.NodeLogin.Find(user, password);
-        if ((client.Services.Users.Authenticate(user, password) ?? node) is not { } account)
+        if (!TryLogIn(client, user, password))
         {
             client.Services.PeerRefusalLog.LogLogin(client.Session.Address, AclText.Decode(user));
             client.Services.AclLog.Add(
@@ -150,6 +148,17 @@ internal static class ConnectionCommands
             reply.Error("WRONGPASS invalid username-password pair or user is disabled."u8);
             return false;
         }
+
+        return true;
+    }
+
+    /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
+    public static bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> password)
+    {
+        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users.
+        AclUser? node = client.Services.NodeLogin.Find(user, password);
+        if ((client.Services.Users.Authenticate(user, password) ?? node) is not { } account)
+            return false;
 
         client.Session.IsAuthenticated = true;
         client.Session.AdmittedAt = 0; // non-zero only for a client that was let in without a password

@@ -140,7 +140,7 @@ internal sealed class ServerOptions(OptionTable table)
 
     private readonly MemoryOption _clientQueryBufferLimit = table.Add(new MemoryOption(
         "client-query-buffer-limit", 1L << 30, 1 << 20, OptionFlags.Group,
-        "Maximum size of a request that is still incomplete."));
+        "Maximum size of a client's unprocessed input."));
 
     public long ClientQueryBufferLimit => _clientQueryBufferLimit.Value;
 

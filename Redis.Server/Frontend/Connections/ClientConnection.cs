@@ -20,15 +20,18 @@ internal sealed class ClientConnection
     private readonly ClientServices _services;
     private readonly ClientSocket _socket;
     private volatile bool _hasLostUser;
-    private bool _closing;
+    private volatile bool _closing;
     private bool _isOverLimit;
     private InboundPeerHandshake? _peer;
     private ReplicaHandler? _replica;
 
+    // When SampleIdleTime first saw that the client's exemption from the timeout had ended; null while it lasts.
+    private long? _exemptUntil = long.MinValue;
+
     public ClientConnection(ClientServices services, Transport transport, ClientSession session)
     {
         _services = services;
-        _socket = new ClientSocket(transport, session, () => LogOutOfMemory("reply"));
+        _socket = new ClientSocket(transport, session, services.Options, () => LogOutOfMemory("reply"));
         Session = session;
         ApplySide = new LocalClient(services, this);
         Requests = new RequestStream(ApplySide, Output);
@@ -101,9 +104,9 @@ internal sealed class ClientConnection
     /// exempt. The exemption does not cover a client whose requests are held back because it is not reading its
     /// replies.
     /// </summary>
-    public bool MayTimeOut =>
+    private bool MayTimeOut =>
         (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsPaused && _peer is null
-            && _replica is null;
+            && _replica is null && !Pipeline.IsHeldBack && !Requests.IsFlushPending;
 
     /// <summary>
     /// A RESP2 client with subscriptions may call only a few commands, because messages would be taken for replies.
@@ -153,10 +156,11 @@ internal sealed class ClientConnection
         finally
         {
             // Only an orderly close (_closing) still sends the outstanding replies.
-            Requests.DropsReplies |= !_closing;
+            if (!_closing)
+                Requests.DropsReplies = true;
+
             OnInputEnded();
-            Unwatch();
-            Transaction.Close();
+            _ = ReleaseAsync();
             await CloseAsync().ConfigureAwait(false);
         }
     }
@@ -188,9 +192,20 @@ internal sealed class ClientConnection
         Output.Flush();
     }
 
+    /// <summary>
+    /// Returns the milliseconds since the client last sent, received or waited for the server. Called periodically, by
+    /// one thread.
+    /// </summary>
+    public long SampleIdleTime(long now)
+    {
+        _exemptUntil = MayTimeOut ? _exemptUntil ?? now : null;
+        return now - Math.Max(_exemptUntil ?? now, Session.LastActiveAt);
+    }
+
     /// <summary>Ends the connection at once (CLIENT KILL, output limits, time-out).</summary>
     public void Kill()
     {
+        Requests.IsKilled = true;
         Requests.DropsReplies = true;
         _services.Clients.Remove(this);
         _socket.Abort();
@@ -272,10 +287,19 @@ internal sealed class ClientConnection
         _services.Host.Router?.Unblock(Requests, UnblockReason.Disconnected);
     }
 
-    private void Unwatch()
+    /// <summary>
+    /// Releases what a closed connection has registered. This waits for its last request, because a request in flight,
+    /// such as WATCH or CLIENT TRACKING, may still register more.
+    /// </summary>
+    private async Task ReleaseAsync()
     {
+        await Pipeline.DrainAsync(continuesInline: false).ConfigureAwait(false);
+        Transaction.Close();
         if (Requests.Watches is { } watches)
             _services.Host.ApplyLoop.Post(() => _services.Host.ApplyLoop.Unwatch(watches));
+
+        if (ApplySide.ReceivesPushes || Requests.Tracking is not null)
+            _services.Host.ApplyLoop.Post(ApplySide.EndPushes);
     }
 
     private async Task ServeAsync()
@@ -285,7 +309,10 @@ internal sealed class ClientConnection
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
             bool needsInput = Pipeline.SubmitBatch();
             // A connection beyond maxclients is closed unless its first input was the handshake of another node.
-            _closing |= needsInput && _isOverLimit && _peer is null;
+            // The apply thread may be setting _closing for QUIT, so false must never be written back.
+            if (needsInput && _isOverLimit && _peer is null)
+                _closing = true;
+
             if (IsEnding)
             {
                 await Pipeline.DrainAsync(continuesInline: false).ConfigureAwait(false);
@@ -313,10 +340,13 @@ internal sealed class ClientConnection
             }
 
             if (Output.QueuedBytes > Responder.MaxUnsentBytes)
-                await Output.WaitUntilEmptyAsync().ConfigureAwait(false);
+            {
+                await Pipeline.WaitForOutputAsync().ConfigureAwait(false);
+                needsInput = false;
+            }
 
-            if (_services.Host.WaitForCapacityAsync() is { IsCompleted: false } capacity)
-                await capacity.ConfigureAwait(false);
+            if (Pipeline.AddsToBacklog && _services.Host.WaitForCapacityAsync() is { IsCompleted: false } capacity)
+                await Pipeline.WaitForCapacityAsync(capacity).ConfigureAwait(false);
 
             if (needsInput
                 && (Requests.HasInputEnded

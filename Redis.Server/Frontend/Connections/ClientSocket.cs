@@ -4,28 +4,29 @@ namespace Redis.Server.Frontend;
 /// The byte I/O of one client: its unparsed input, its output queue, and the ways in which its connection ends. It
 /// knows nothing about requests. Only the connection's own loop may use the input.
 /// </summary>
-internal sealed class ClientSocket
+internal sealed class ClientSocket : ISendTarget
 {
-    // The limit of unparsed input that is buffered while earlier requests are still in progress.
-    private const int MaxReadAhead = 1024 * 1024;
+    // With the timeout option, replies are sent in pieces of this size, so that a slow reader's progress is seen.
+    private const int PieceBytes = 32 * 1024;
 
-    // A client's disconnect is seen only after all its pipelined requests are read. A blocking command may wait
-    // indefinitely, so a blocked client gets a higher limit, which lets the server read far enough to see a disconnect.
-    private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly TransportReader _input;
     private readonly ClientSession _session;
+    private readonly ServerOptions _options;
+    private long _lastSendAt;
     private long _bytesReceived;
     private long _reads;
     private bool _hasInputEnded;
 
     /// <param name="transport">The connection.</param>
-    /// <param name="session">The session whose last-activity time is updated on each read.</param>
+    /// <param name="session">The session whose last-activity time is updated on each read and send.</param>
+    /// <param name="options">The server's options.</param>
     /// <param name="onOutOfMemory">Called if a reply cannot be queued. The connection then ends.</param>
-    public ClientSocket(Transport transport, ClientSession session, Action onOutOfMemory)
+    public ClientSocket(Transport transport, ClientSession session, ServerOptions options, Action onOutOfMemory)
     {
-        (Transport, _input, _session) = (transport, transport.Reader, session);
-        Output = new SendQueue(transport, exception =>
+        (Transport, _input, _session, _options) = (transport, transport.Reader, session, options);
+        Output = new SendQueue(this, exception =>
         {
             if (exception is OutOfMemoryException)
                 onOutOfMemory();
@@ -52,6 +53,9 @@ internal sealed class ClientSocket
 
     /// <summary>The total number of reads. Thread-safe.</summary>
     public long Reads => Volatile.Read(ref _reads);
+
+    /// <summary>For how many milliseconds the client has taken none of its queued replies.</summary>
+    public long OutputStalledFor => Output.QueuedBytes > 0 ? Platform.TickCount - Volatile.Read(ref _lastSendAt) : 0;
 
     /// <summary>Marks bytes as parsed. Their memory stays valid until the next receive.</summary>
     public void Consume(int consumed) => _input.Consume(consumed);
@@ -82,18 +86,24 @@ internal sealed class ClientSocket
 
     /// <summary>
     /// Waits until <paramref name="ended"/> completes or input arrives. Reading while requests are in progress detects
-    /// a disconnect early. Beyond a limit of unparsed bytes it stops reading, which applies backpressure. Returns false
-    /// at the end of the input.
+    /// a disconnect early. At <paramref name="limit"/> unparsed bytes it stops reading, which applies backpressure. It
+    /// then returns after a short time, so that the caller can reconsider. Returns false at the end of the input.
     /// </summary>
-    public async ValueTask<bool> ReadAheadUntilAsync(Task ended, int needed, bool isBlocked)
+    public async ValueTask<bool> ReadAheadUntilAsync(Task ended, int needed, long limit)
     {
-        bool mayRead = !_hasInputEnded && Length < (isBlocked ? MaxReadAheadWhileBlocked : MaxReadAhead);
+        bool mayRead = !_hasInputEnded && Length < limit;
         Task? reading = mayRead || _input.IsReadingAhead ? _input.ReadAhead(needed) : null;
         // The await below will release the thread, so restart the clock that YieldIfBusyAsync checks.
         if (!ended.IsCompleted && reading is not { IsCompleted: true })
             _input.ResetTimeSlice();
 
-        if (reading is null || await Task.WhenAny(ended, reading).ConfigureAwait(false) == ended)
+        if (reading is null)
+        {
+            await ended.WaitAsync(PollInterval, Platform.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return true;
+        }
+
+        if (await Task.WhenAny(ended, reading).ConfigureAwait(false) == ended)
         {
             await ended.ConfigureAwait(false);
             return true;
@@ -128,4 +138,24 @@ internal sealed class ClientSocket
         Transport.Close();
         _input.Complete();
     }
+
+    void ISendTarget.Shutdown() => Transport.Shutdown();
+
+    ValueTask ISendTarget.SendAsync(ReadOnlyMemory<byte> bytes)
+    {
+        OnSendProgress();
+        return bytes.Length > PieceBytes && _options.ClientTimeout > TimeSpan.Zero
+            ? SendInPiecesAsync(bytes) : Transport.SendAsync(bytes);
+    }
+
+    private async ValueTask SendInPiecesAsync(ReadOnlyMemory<byte> bytes)
+    {
+        for (int sent = 0; sent < bytes.Length; sent += PieceBytes)
+        {
+            await Transport.SendAsync(bytes[sent..Math.Min(bytes.Length, sent + PieceBytes)]).ConfigureAwait(false);
+            OnSendProgress();
+        }
+    }
+
+    private void OnSendProgress() => Volatile.Write(ref _lastSendAt, _session.LastActiveAt = Platform.TickCount);
 }

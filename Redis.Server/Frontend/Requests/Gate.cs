@@ -349,7 +349,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
     {
         if (InboundPeerHandshake.TryAccept(args, client, out InboundPeerHandshake? handshake, out string refusal))
         {
-            pipeline.Stage(RequestKind.Reply, null, Encoding.ASCII.GetBytes($"+OK {handshake.Version}\r\n"));
+            AnswerPeer($"+OK {handshake.Version}\r\n");
             client.BecomePeer(handshake);
         }
         else
@@ -360,8 +360,19 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
                 services.PeerRefusalLog.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
             }
 
-            client.StageClose(Encoding.Latin1.GetBytes($"-ERR {refusal}\r\n"));
+            AnswerPeer($"-ERR {refusal}\r\n");
+            client.CloseAfterReply();
         }
+    }
+
+    /// <summary>Bypasses the apply loop, which may be waiting for an entry that needs this link.</summary>
+    private void AnswerPeer(string reply)
+    {
+        byte[] bytes = Encoding.Latin1.GetBytes(reply);
+        if (client.IsIdle)
+            client.AnswerAtOnce(bytes);
+        else
+            pipeline.Stage(RequestKind.Reply, null, bytes);
     }
 
     private void LogRefusedPeer(bool needsAuth) =>

@@ -1,4 +1,6 @@
+using System.Runtime.CompilerServices;
 using System.Text;
+using Microsoft.Extensions.Logging;
 using Raft.Storage;
 
 namespace Redis.Server.Frontend;
@@ -20,6 +22,25 @@ internal sealed class RequestPipeline
     // If a client's requests in flight exceed this many bytes, its next request waits until they are answered.
     private const long MaxInFlightBytes = 64 * 1024 * 1024;
 
+    // The limit of unparsed input that is buffered while earlier requests are still in progress.
+    private const int MaxReadAhead = 1024 * 1024;
+
+    // A client's disconnect is seen only after all its pipelined requests are read. A blocking command may wait
+    // indefinitely, so a blocked client gets a higher limit, which lets the server read far enough to see a disconnect.
+    private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
+
+    // The input is one array that grows by doubling, so this caps a higher client-query-buffer-limit.
+    private const int MaxReadAheadWhileBackedUp = 1 << 30;
+
+    // A client that takes no replies for this long is presumed to send its whole pipeline first.
+    private const int NotReadingMilliseconds = 100;
+
+    // How long such a client may stay at the limit of its input before it is disconnected.
+    private const int DeadlockMilliseconds = 5000;
+
+    // Under backpressure, an incomplete request is read up to this length. Handshakes and health checks are shorter.
+    private const int MaxInputUnderBackpressure = 16 * 1024;
+
     private readonly ClientServices _services;
     private readonly ClientConnection _client;
     private readonly ClientSocket _socket;
@@ -34,6 +55,9 @@ internal sealed class RequestPipeline
     private long _bytesParsed;
     private long _bytesAnswered;
     private bool _mustDrain;
+    private bool _batchHasWrite;
+    private bool _waitsForOutput;
+    private volatile bool _isHeldBack;
 
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
     private long _lastSubscription;
@@ -65,6 +89,16 @@ internal sealed class RequestPipeline
     /// <summary>Whether the next request waits for the end of CLIENT PAUSE, or for a leader. Thread-safe.</summary>
     public bool IsPaused => _isPaused;
 
+    /// <summary>Whether the next request waits for a read barrier, or because of backpressure. Thread-safe.</summary>
+    public bool IsHeldBack => _isHeldBack;
+
+    /// <summary>
+    /// Whether backpressure applies to the connection, because it writes, relays or sends a long request. Others are
+    /// still read: the backlog may be waiting for a link that another node has just opened.
+    /// </summary>
+    public bool AddsToBacklog => _batchHasWrite || IsRoutedToOtherGroup || _client.Transaction.IsOpen
+        || _socket.Length > MaxInputUnderBackpressure;
+
     /// <summary>Whether the latest request goes to another shard group.</summary>
     public bool IsRoutedToOtherGroup => _route is { IsRemote: true };
 
@@ -83,6 +117,7 @@ internal sealed class RequestPipeline
     /// <summary>Submits the next batch. Returns true if no complete request is left in the input.</summary>
     public bool SubmitBatch()
     {
+        _batchHasWrite = false;
         bool needsInput = StageBatch();
         if (_requests.StagedCount == 0)
             return needsInput;
@@ -106,6 +141,7 @@ internal sealed class RequestPipeline
         if (kind is RequestKind.Local or RequestKind.Reply)
             return _requests.Stage(kind, command, bytes);
 
+        _batchHasWrite |= kind == RequestKind.Write;
         if (_client.IsAsking)
         {
             _client.IsAsking = false; // ASKING counts for one request or transaction
@@ -169,10 +205,30 @@ internal sealed class RequestPipeline
         }
 
         if (_gate.Barrier.IsRequested)
+        {
+            _isHeldBack = true;
             await ReceiveUntilAsync(_gate.Barrier.WaitAsync(_bytesParsed + _socket.Length)).ConfigureAwait(false);
+            _isHeldBack = false;
+        }
 
         if (_isPaused)
             await WaitForEndOfPauseAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>Waits until the client has read its replies.</summary>
+    public async ValueTask WaitForOutputAsync()
+    {
+        _waitsForOutput = true;
+        await ReceiveUntilAsync(_socket.Output.WaitUntilEmptyAsync()).ConfigureAwait(false);
+        _waitsForOutput = false;
+    }
+
+    /// <summary>Waits for the end of backpressure, without reading.</summary>
+    public async ValueTask WaitForCapacityAsync(Task capacity)
+    {
+        _isHeldBack = true;
+        await capacity.ConfigureAwait(false);
+        _isHeldBack = false;
     }
 
     /// <summary>Completes when all requests in flight are answered.</summary>
@@ -200,6 +256,9 @@ internal sealed class RequestPipeline
             Volatile.Write(ref _timedRequest, 0);
         }
 
+        // Read the waiter first. It was set after its requests were published, so InFlight then covers them. In the
+        // other order, it could be the waiter of a request that the network thread has submitted in between.
+        TaskCompletionSource? drained = _drained;
         if (_requests.InFlight > 0)
             return;
 
@@ -207,7 +266,7 @@ internal sealed class RequestPipeline
         if (_client.Transaction.InFlight.Count >= 0)
             _client.Transaction.OnExecAnswered(); // nothing is staged after an EXEC in flight
 
-        if (_drained is not { } drained)
+        if (drained is null)
             return;
 
         // If no input is buffered, resume the connection inline. The connection is then already reading when the reply
@@ -229,8 +288,8 @@ internal sealed class RequestPipeline
         while (_requests.StagedCount < _window.BatchSize)
         {
             // If the client's user was deleted, close the connection. The client's remaining requests would otherwise
-            // run with the deleted user's rights, or as the default user.
-            if (_client.HasLostUser)
+            // run with the deleted user's rights, or as the default user. Nor do they run after CLIENT KILL.
+            if (_client.HasLostUser || _requests.DropsReplies)
             {
                 _client.CloseAfterReply();
                 return true;
@@ -257,8 +316,13 @@ internal sealed class RequestPipeline
                 ReadOnlyMemory<byte> frame = _parser.WasInline ? args.Frame.ToArray() : input[..length];
                 Command? command = _client.Commands.Lookup(args);
 
-                // Try the fast path for simple commands such as GET and SET, unless requests may have to wait.
-                if (mayHold || !_gate.TryStagePlain(command, args, frame))
+                // A node's login ends the batch, because it changes the user. For other requests, try the fast path for
+                // simple commands such as GET and SET, unless requests may have to wait.
+                if (_bytesParsed == 0 && PeerLogin.TryAnswer(_client, command, args, bytes[length..]))
+                {
+                    endsBatch = true;
+                }
+                else if (mayHold || !_gate.TryStagePlain(command, args, frame))
                 {
                     if (!TryStage(command, args, frame, _bytesParsed + length))
                         return false;
@@ -359,8 +423,15 @@ internal sealed class RequestPipeline
         _services.ClientPause.AddPausedClients(1);
         try
         {
-            await ReceiveUntilAsync(_services.ClientPause.WaitForEndAsync()).ConfigureAwait(false);
-            await ReceiveUntilAsync(_services.Host.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
+            // As in Redis, the requests of a client that leaves during CLIENT PAUSE never run.
+            Task unpaused = _services.ClientPause.WaitForEndAsync();
+            while (!unpaused.IsCompleted && !_requests.HasInputEnded)
+                await ReadAheadAsync(unpaused).ConfigureAwait(false);
+
+            if (unpaused.IsCompleted)
+                await ReceiveUntilAsync(_services.Host.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
+            else
+                _socket.Clear();
         }
         finally
         {
@@ -375,15 +446,46 @@ internal sealed class RequestPipeline
     {
         long began = Platform.TickCount;
         while (!ended.IsCompleted)
-        {
-            bool isBlocked = _requests.Newest is { MayBlock: true };
-            if (!await _socket.ReadAheadUntilAsync(ended, _parser.MinRequestLength, isBlocked).ConfigureAwait(false))
-                _client.OnInputEnded();
-        }
+            await ReadAheadAsync(ended).ConfigureAwait(false);
 
         // If the client's input has ended, treat the client as gone only if the wait was long. After a short wait, the
         // client may merely have closed its sending side and still expect its replies.
         _disconnectedWhileWaiting |= _requests.IsGone
             && Platform.TickCount - began >= _services.Options.Raft.ElectionTimeout.TotalMilliseconds;
+    }
+
+    /// <summary>One step of a wait: returns when it has ended, input has arrived, or some time has passed.</summary>
+    /// <exception cref="IOException">The client was killed, so there is nothing to wait for.</exception>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask ReadAheadAsync(Task ended)
+    {
+        long limit = _requests.Newest is { MayBlock: true } ? MaxReadAheadWhileBlocked : MaxReadAhead;
+        if ((_waitsForOutput || _requests.IsBackedUp) && _socket.OutputStalledFor >= NotReadingMilliseconds)
+        {
+            // The server waits for the client to read, and the client may wait for the server to read. Buffer its
+            // requests, which are usually smaller than their replies.
+            if (_parser.IsAuthenticated)
+                limit = Math.Min(_services.Options.ClientQueryBufferLimit, MaxReadAheadWhileBackedUp);
+
+            if (_socket.Length >= limit && _socket.OutputStalledFor >= DeadlockMilliseconds)
+                KillForUnreadReplies();
+
+            await _socket.YieldIfBusyAsync().ConfigureAwait(false);
+        }
+
+        if (_requests.IsKilled)
+            throw new IOException("the client was killed");
+
+        if (!await _socket.ReadAheadUntilAsync(ended, _parser.MinRequestLength, limit).ConfigureAwait(false))
+            _client.OnInputEnded();
+    }
+
+    private void KillForUnreadReplies()
+    {
+        _services.Logger.LogWarning(
+            "Client {Id} at {Address} closed: it reads no replies, and its waiting requests have reached client-query-buffer-limit. Send shorter pipelines",
+            _client.Session.Id, _client.Session.Address);
+        _services.Clients.CountInputLimitDisconnect();
+        _client.Kill();
     }
 }

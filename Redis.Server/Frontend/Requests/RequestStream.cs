@@ -132,7 +132,10 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     // The next properties may be used from any thread.
 
     /// <summary>Whether the connection is closed, so that replies are dropped.</summary>
-    public bool DropsReplies { get; set; }
+    public bool DropsReplies { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
+    /// <summary>Whether this node has ended the connection, so that requests which have not begun never run.</summary>
+    public bool IsKilled { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
     public bool HasInputEnded

@@ -15,8 +15,8 @@ namespace Redis.Server.Frontend;
 internal sealed class Responder
 {
     /// <summary>
-    /// Backpressure: while a client has more unsent reply bytes than this, its socket is not read and its read commands
-    /// do not run.
+    /// Backpressure: while a client has more unsent reply bytes than this, its input is not parsed and its read
+    /// commands do not run.
     /// </summary>
     public const int MaxUnsentBytes = 32 * 1024 * 1024;
 

@@ -3,9 +3,9 @@ using Raft.Storage;
 namespace Redis.Server.Frontend;
 
 /// <summary>
-/// Backpressure for writes: while too many bytes wait to be committed, the server stops reading from clients. Their
-/// requests then wait in the socket buffers instead of this process's memory. Updated under the consensus lock; any
-/// thread may wait.
+/// Backpressure for writes: while too many bytes wait to be committed, the server stops reading from clients that
+/// write. Their requests then wait in the socket buffers instead of this process's memory. Updated under the consensus
+/// lock; any thread may wait.
 /// </summary>
 /// <remarks>
 /// The wait has a deadline. If the backlog has not shrunk for raft.proxy-response-timeout, the server resumes reading
