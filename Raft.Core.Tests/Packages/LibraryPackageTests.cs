@@ -16,12 +16,9 @@ public sealed class LibraryPackageTests
     public async Task PackAsync()
     {
         _cli = new DotNetCli();
-        foreach (string project in (string[])["Raft.Core", "Raft.Storage"])
-        {
-            await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", project, "--no-build",
-                "-c", DotNetCli.Configuration, "-o", _cli["packages"], "-p:IsRelease=true",
-                $"-p:NuGetConfig={_cli["nuget.config"]}");
-        }
+        await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", "Raft.Storage", "--no-build",
+            "-c", DotNetCli.Configuration, "-o", _cli["packages"], "-p:IsRelease=true",
+            $"-p:NuGetConfig={_cli["nuget.config"]}");
 
         CopyDependencies(Directory.CreateDirectory(_cli["dependencies"]).FullName);
         string sources = await File.ReadAllTextAsync(_cli["nuget.config"]);
