@@ -109,9 +109,9 @@ Task("EmbeddedBenchmark")
     .Does(() => Benchmarks($"embedded {PassedOn("values", "length", "rate", "rounds", "election-timeout", "in-place")}"));
 
 Task("LibraryBenchmark")
-    .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, --rounds=N, --only=LOAD, --failover, --output=FILE; --verify checks with strace that writes wait for a follower's disk.")
+    .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, --rounds=N, --only=LOAD, --failover, --groups, --output=FILE; --verify checks with strace that writes wait for a follower's disk.")
     .Does(() => DotNetRun("benchmarks/LibraryBenchmark/LibraryBenchmark.csproj",
-        PassedOn("libraries", "rounds", "milliseconds", "only", "failover", "verify", "output"),
+        PassedOn("libraries", "rounds", "milliseconds", "only", "failover", "groups", "verify", "output"),
         new DotNetRunSettings { Configuration = configuration }));
 
 Task("StorageBenchmark")

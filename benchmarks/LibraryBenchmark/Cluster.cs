@@ -22,11 +22,11 @@ internal sealed class Cluster : IDisposable
     private readonly string _directory;
     private readonly Process[] _processes;
 
-    public Cluster(string library, string parentDirectory)
+    public Cluster(string library, string parentDirectory, int groups = 1)
     {
         _directory = Directory.CreateDirectory(Path.Combine(parentDirectory, library)).FullName;
         string program = Path.ChangeExtension(typeof(Cluster).Assembly.Location, null);
-        string[] ports = FreePorts();
+        string[] ports = FreePorts(groups * Nodes.Length);
         _processes = [.. Nodes.Select(node => Process.Start(
             new ProcessStartInfo(program, ["node", library, Path.Combine(_directory, $"{node}"), $"{node}", .. ports])
             {
@@ -34,6 +34,9 @@ internal sealed class Cluster : IDisposable
                 RedirectStandardOutput = true,
             })!)];
     }
+
+    public long DiskBytes =>
+        new DirectoryInfo(_directory).EnumerateFiles("*", SearchOption.AllDirectories).Sum(file => file.Length);
 
     public static void Send(Process process, Signal signal) => _ = Kill(process.Id, signal);
 
@@ -96,13 +99,22 @@ internal sealed class Cluster : IDisposable
         throw new IOException($"node {node} has exited");
     }
 
-    private static string[] FreePorts()
+    // The ports are below the ephemeral range, from which the first nodes' connections would take later nodes' ports.
+    private static string[] FreePorts(int count) =>
+        [.. Enumerable.Range(Random.Shared.Next(10_000, 15_000), 5000).Where(IsFree).Take(count).Select(p => $"{p}")];
+
+    private static bool IsFree(int port)
     {
-        TcpListener[] probes = [.. Nodes.Select(_ => new TcpListener(IPAddress.Loopback, 0))];
-        Array.ForEach(probes, probe => probe.Start());
-        string[] ports = [.. probes.Select(probe => $"{((IPEndPoint)probe.LocalEndpoint).Port}")];
-        Array.ForEach(probes, probe => probe.Dispose());
-        return ports;
+        using TcpListener probe = new(IPAddress.Loopback, port);
+        try
+        {
+            probe.Start();
+            return true;
+        }
+        catch (SocketException)
+        {
+            return false;
+        }
     }
 
     [DllImport("libc", EntryPoint = "kill")]

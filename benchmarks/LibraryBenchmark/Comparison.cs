@@ -45,6 +45,12 @@ internal sealed class Comparison(Plan plan, string directory)
         try
         {
             await MeasureLoadsAsync(library);
+            if (plan.MeasuresGroups && library is "raft" or Baseline.Name)
+            {
+                using Cluster cluster = new(library, directory, ManyGroups.Count);
+                await ManyGroups.MeasureAsync(cluster, plan.Milliseconds, (row, value) => Add(row, library, value));
+            }
+
             if (plan.MeasuresFailover)
             {
                 await MeasureFailoverAsync(library, "killed", Signal.Kill);

@@ -10,6 +10,7 @@ internal interface IPeer
     {
         ["raft"] = () => new RaftPeer(usesLeases: false),
         ["raft-lease"] = () => new RaftPeer(usesLeases: true),
+        [Baseline.Name] = () => new RaftPeer(usesLeases: false),
         ["dotnext"] = () => new DotNextPeer(answersEarly: false),
         ["dotnext-early"] = () => new DotNextPeer(answersEarly: true),
         ["kommander"] = () => new KommanderPeer(),

@@ -20,7 +20,8 @@ internal static class NodeProcess
     /// <param name="arguments">The library, the directory, this node's number, and the ports of all nodes.</param>
     public static async Task<int> RunAsync(string[] arguments)
     {
-        IPeer peer = IPeer.Libraries[arguments[0]]();
+        bool hasManyGroups = arguments[3..].Length > Cluster.Nodes.Length;
+        IPeer peer = hasManyGroups ? new ManyGroups() : IPeer.Libraries[arguments[0]]();
         Directory.CreateDirectory(arguments[1]);
         await peer.StartAsync([.. arguments[3..].Select(Number)], Number(arguments[2]), arguments[1]);
 

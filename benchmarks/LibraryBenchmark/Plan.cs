@@ -20,6 +20,9 @@ internal sealed record Plan
     /// <summary>Whether to also measure the pause after the leader is killed or frozen.</summary>
     public bool MeasuresFailover { get; init; }
 
+    /// <summary>Whether to also measure <see cref="ManyGroups"/>, which takes a minute in each round.</summary>
+    public bool MeasuresGroups { get; init; }
+
     /// <summary>Whether to run <see cref="SyncCheck"/> instead of measuring.</summary>
     public bool Verifies { get; init; }
 
@@ -36,6 +39,7 @@ internal sealed record Plan
             "--milliseconds" when Number(value()) is > 0 and int time => plan with { Milliseconds = time },
             "--only" => plan with { Only = value() },
             "--failover" => plan with { MeasuresFailover = true },
+            "--groups" => plan with { MeasuresGroups = true },
             "--verify" => plan with { Verifies = true },
             "--output" => plan with { Output = value() },
             _ => null,

@@ -3,7 +3,7 @@ using Benchmarks.Measuring;
 
 // Compares RaftNode with other .NET Raft libraries; "node ..." is one of the processes that it starts. Linux only.
 if (args is ["node", .. string[] node])
-    return await NodeProcess.RunAsync(node);
+    return await (node[0] == Baseline.Name ? Baseline.RunAsync(node) : NodeProcess.RunAsync(node));
 
 try
 {
