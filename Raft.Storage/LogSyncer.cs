@@ -23,9 +23,12 @@ internal sealed class LogSyncer : IDisposable
     private readonly LogWriter _writer;
     private readonly SegmentSet _segments;
     private readonly FreeSpaceTracker _freeSpace;
-    private readonly Wakeup _wakeup = new();
+    private readonly Wakeup? _wakeup;
     private readonly Func<bool> _hasWork;
     private readonly Thread? _thread;
+    private readonly SharedJob? _job; // in place of the thread
+    private TimeSpan _markDueAt;
+    private TimeSpan _markTimerAt;
     private WriteBatch _batch = new();
     private SegmentFile? _segment;
     private LogPosition _written;
@@ -55,8 +58,13 @@ internal sealed class LogSyncer : IDisposable
         _isMarked = true;
         DoesSync = options.Fsync;
         _hasWork = () => _stop || _isRequested != 0;
-        if (options.HasThread)
+        if (options is { HasThread: true, SharesThreads: true })
         {
+            _job = new SharedJob(SharedThreads.Logs, RunShared);
+        }
+        else if (options.HasThread)
+        {
+            _wakeup = new Wakeup();
             _thread = new Thread(Run) { Name = "LogSyncer", IsBackground = true };
             _thread.Start();
         }
@@ -69,7 +77,7 @@ internal sealed class LogSyncer : IDisposable
     public SyncStatistics Statistics { get; } = new();
 
     /// <summary>False if a test or a simulator runs the syncer.</summary>
-    public bool HasThread => _thread is not null;
+    public bool HasThread => _options.HasThread;
 
     /// <summary>Total bytes of records written. Readable from any thread.</summary>
     public long Written => Volatile.Read(ref _writtenBytes);
@@ -86,7 +94,8 @@ internal sealed class LogSyncer : IDisposable
         if (_writer.HasPending)
         {
             Volatile.Write(ref _isRequested, 1);
-            _wakeup.Signal();
+            _wakeup?.Signal();
+            _job?.Signal();
         }
     }
 
@@ -140,11 +149,13 @@ internal sealed class LogSyncer : IDisposable
         _stop = true;
         if (_thread is null)
         {
+            _job?.Dispose();
+            _job?.Join(Timeout.InfiniteTimeSpan);
             Drain();
         }
         else
         {
-            _wakeup.Signal();
+            _wakeup!.Signal();
             if (Thread.CurrentThread != _thread)
             {
                 _thread.Join();
@@ -161,11 +172,27 @@ internal sealed class LogSyncer : IDisposable
                 SyncOnce();
 
             bool isIdle = _isMarked || _failed;
-            if (!_wakeup.Wait(_hasWork, isIdle ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
+            if (!_wakeup!.Wait(_hasWork, isIdle ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
                 MarkIdle();
         }
 
         Drain();
+    }
+
+    private void RunShared()
+    {
+        while (TakeRequest())
+        {
+            SyncOnce();
+            _markDueAt = BootClock.Now + _options.IdleMark;
+        }
+
+        // The timer is set only if it is not running, and not for every sync.
+        TimeSpan now = BootClock.Now;
+        if (now >= _markDueAt)
+            MarkIdle();
+        else if (now >= _markTimerAt)
+            _job!.SignalAt(_markTimerAt = _markDueAt);
     }
 
     private void Drain()
@@ -332,7 +359,7 @@ internal sealed class LogSyncer : IDisposable
     /// <summary>Creates the next segment in advance, so that no write has to wait for it.</summary>
     private void PrepareNextSegment()
     {
-        if (_segment is null || _written.Offset < _options.SegmentBytes / 4)
+        if (_segment is null || _written.Offset < _options.BytesOf(_segment.Sequence) / 4)
             return;
 
         uint next = _segment.Sequence + 1;
@@ -361,7 +388,7 @@ internal sealed class LogSyncer : IDisposable
     /// </summary>
     private void InBackground(Action work)
     {
-        if (_thread is null)
+        if (!HasThread)
             Attempt(work);
         else
             ThreadPool.UnsafeQueueUserWorkItem(Attempt, work, preferLocal: false);

@@ -12,7 +12,7 @@ internal sealed class LogWriter
     private const int StartSize = LogRecord.HeadSize + LogRecord.StartPayloadSize;
 
     private readonly Lock _gate = new();
-    private readonly int _segmentBytes;
+    private readonly RaftLogOptions _options;
     private readonly Queue<(uint Segment, long Bytes)> _fullSegments;
     private WriteBatch _filling = new();
     private LogPosition _next; // where the next record goes
@@ -24,9 +24,9 @@ internal sealed class LogWriter
     private long _liveBytes;
     private long _appended;
 
-    public LogWriter(int segmentBytes, LogTail tail, EntryId last, EntryId @base, LogPosition? firstLive)
+    public LogWriter(RaftLogOptions options, LogTail tail, EntryId last, EntryId @base, LogPosition? firstLive)
     {
-        _segmentBytes = segmentBytes;
+        _options = options;
         _next = tail.Next;
         _fullSegments = new Queue<(uint Segment, long Bytes)>(tail.FullSegments);
         _fullBytes = _fullSegments.Sum(s => s.Bytes);
@@ -183,7 +183,7 @@ internal sealed class LogWriter
         {
             PutStart();
         }
-        else if (_next.Offset + LogRecord.HeadSize + (long)payload.Length > _segmentBytes
+        else if (_next.Offset + LogRecord.HeadSize + (long)payload.Length > _options.BytesOf(_next.Segment)
             && _next.Offset > SegmentFile.HeaderSize + StartSize
             && kind != RecordKind.Mark)
         {

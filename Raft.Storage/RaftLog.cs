@@ -35,8 +35,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _freeSpace = new FreeSpaceTracker(directory, options);
         _segments = new SegmentSet(directory, options, _freeSpace, recovery.Segments);
         _reader = new EntryReader(_segments, _entries);
-        _writer = new LogWriter(options.SegmentBytes, recovery.Tail, _entries.Last, _entries.Base,
-            _entries.FirstPosition);
+        _writer = new LogWriter(options, recovery.Tail, _entries.Last, _entries.Base, _entries.FirstPosition);
         _syncer = new LogSyncer(directory, options, _writer, _segments, _freeSpace, recovery.Tail.Next);
         _maxCacheBytes = options.MaxCacheBytes;
         _durableIndex = _entries.Last.Index;

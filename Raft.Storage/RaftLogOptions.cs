@@ -54,6 +54,16 @@ public sealed record RaftLogOptions
     /// <summary>False in tests that run the log's writes and syncs step by step, without a background thread.</summary>
     internal bool HasThread { get; init; } = true;
 
+    /// <summary>Whether the log borrows its thread from <see cref="SharedThreads"/>.</summary>
+    internal bool SharesThreads { get; init; }
+
+    /// <summary>The size of the first file. Each further one is four times as large, up to the full size.</summary>
+    internal int FirstSegmentBytes { get; init; } = MaxSegmentBytes;
+
+    /// <summary>The size of a file, given its sequence number. Recovery does not depend on it.</summary>
+    internal int BytesOf(uint segment) =>
+        (int)Math.Min(SegmentBytes, (long)FirstSegmentBytes << (int)(2 * Math.Min(segment - 1, 15)));
+
     internal void Validate()
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(SegmentBytes, MinSegmentBytes, nameof(SegmentBytes));

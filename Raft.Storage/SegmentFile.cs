@@ -91,7 +91,7 @@ internal sealed class SegmentFile : IDisposable
         string temporary = path + UnfinishedSuffix;
         using (IDiskFile file = directory.Disk.Open(temporary, DiskOpen.Create))
         {
-            FillWithZeros(file, preallocate ? options.SegmentBytes : HeaderSize);
+            FillWithZeros(file, preallocate ? options.BytesOf(sequence) : HeaderSize);
             WriteHeader(file, options, sequence, salt: 0);
         }
 

@@ -164,7 +164,7 @@ internal sealed class SegmentSet : IDisposable
     private void Remove(SegmentFile old)
     {
         // Damaged files are not recycled. Neither is a file that was made longer than a segment for one large entry: it
-        // would waste disk space as a spare.
+        // would waste disk space as a spare. The small first segments would have to grow.
         if (old.Damage is not null)
         {
             // Delete the file so that its bad sectors are not reused, and sync so that a power failure cannot bring it
@@ -172,7 +172,8 @@ internal sealed class SegmentSet : IDisposable
             _directory.Disk.Delete(old.File.Path);
             _directory.Disk.SyncDirectory(_directory.Path);
         }
-        else if (_spares.Count < MaxSpares && old.File.Length <= _options.SegmentBytes && !_freeSpace.IsLow)
+        else if (_spares.Count < MaxSpares && old.File.Length <= _options.SegmentBytes && !_freeSpace.IsLow
+            && _options.BytesOf(old.Sequence) == _options.SegmentBytes)
         {
             string spare = old.File.Path + SegmentFile.SpareSuffix;
             _directory.Disk.Rename(old.File.Path, spare);

@@ -38,6 +38,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     private TimeSpan _lastTickAt;
     private long _reportedApplied;
     private long _syncStartedThrough;
+    private bool _isClockAsleep;
 
     /// <summary>For callers that compose a step from <see cref="Begin"/> and <see cref="End"/>.</summary>
     public Lock Lock { get; } = new();
@@ -47,6 +48,20 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
     /// <summary>The server's log; null before <see cref="Start"/>.</summary>
     public RaftLog? Log { get; private set; }
+
+    /// <summary>
+    /// Called under the lock when a sleeping clock must tick again (<see cref="TrySleep"/>). Null if it never sleeps.
+    /// </summary>
+    public Action? WakeClock { get; set; }
+
+    /// <summary>Whether the cluster is on idle heartbeats, and this member has no timer that expires soon.</summary>
+    public static bool IsQuiescent(RaftServer server) => server.UntilDue > server.Options.HeartbeatInterval / 4;
+
+    /// <summary>
+    /// Whether the clock may skip its ticks for <see cref="RaftServer.UntilDue"/>. If so, each step advances the time
+    /// itself, and the step that ends the quiescence wakes the clock. Under the lock.
+    /// </summary>
+    public bool TrySleep(RaftServer server) => _isClockAsleep = WakeClock is not null && IsQuiescent(server);
 
     /// <summary>Creates the server. Under the lock.</summary>
     public void Start(RaftLog log, Func<RaftServer> create)
@@ -77,6 +92,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
             if (running > server.Options.ElectionTimeout)
                 server.DiskStalled($"a write to disk has taken {running.TotalMilliseconds:0} ms so far");
 
+            steps._isClockAsleep = false;
             steps.AdvanceTime(server);
         },
         this);
@@ -116,6 +132,9 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     public void Begin(RaftServer server)
     {
         server.Time = host.Time;
+        if (_isClockAsleep)
+            AdvanceTime(server);
+
         long applied = host.Applied;
         if (applied != _reportedApplied)
         {
@@ -130,7 +149,13 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Completes a step. Under the lock.</summary>
     public void End(RaftServer server)
     {
+        // Raft dates a message at the next tick. Tick now, so that an idle heartbeat need not wake the clock.
+        if (_isClockAsleep)
+            AdvanceTime(server);
+
         host.OnStepCompleted(server);
+        if (_isClockAsleep && !TrySleep(server))
+            WakeClock!();
 
         // A leader syncs entries when it sends them, not when it appends them, so that one sync covers a whole batch.
         // Its SyncTarget is the last index that it has sent.

@@ -39,10 +39,10 @@ public abstract class ApplyLoop : IDisposable
     private long _handOvers;
     private bool _hasFailed;
 
-    private protected ApplyLoop(string threadName, ApplyThreading threading)
+    private protected ApplyLoop(string threadName, ApplyThreading threading, SharedThreads? threads)
     {
         if (threading != ApplyThreading.Manual)
-            _executor = new SerialExecutor(threadName, Drain, runsInline: threading == ApplyThreading.Inline);
+            _executor = new SerialExecutor(threadName, Drain, runsInline: threading == ApplyThreading.Inline, threads);
     }
 
     /// <summary>The index of the last applied entry. Readable from any thread.</summary>

@@ -53,7 +53,12 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
 
     /// <summary>Creates a loop and starts its dedicated thread.</summary>
     protected ApplyLoop(string threadName, ApplyThreading threading)
-        : base(threadName, threading)
+        : this(threadName, threading, threads: null)
+    {
+    }
+
+    private protected ApplyLoop(string threadName, ApplyThreading threading, SharedThreads? threads)
+        : base(threadName, threading, threads)
     {
     }
 

@@ -27,6 +27,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private static readonly TimeSpan FillingDiskTick = TimeSpan.FromMilliseconds(10);
     // If other work occupies a socket thread for longer than this, a new thread takes over its sockets.
     private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
+    // Housekeeping continues at about this interval while the cluster is quiescent.
+    private static readonly TimeSpan LongestSleep = TimeSpan.FromSeconds(1);
 
     private readonly ReplicaOptions _options;
     private readonly IReplicaHost _host;
@@ -102,7 +104,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         get
         {
-            TimeSpan next = Min(_host.TickInterval, Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
+            TimeSpan next = Min(TickInterval(), Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
             next = Disk.IsFilling ? Min(next, FillingDiskTick) : next;
             return next > ShortestTick ? next : ShortestTick;
         }
@@ -133,6 +135,13 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void StartClock()
     {
         TimeProvider time = _options.TimeProvider;
+        if (time is BootClock && _options.SharesClock)
+        {
+            _clock = new SharedClock(() => UntilTick, Tick);
+            Steps.WakeClock = _clock.Wake;
+            return;
+        }
+
         _clock = time is BootClock
             ? new RaftClock(() => UntilTick, Tick) : new TimerClock(time, () => UntilTick, Tick);
     }
@@ -350,6 +359,25 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private bool BeginsWithOwnBootstrap(RaftLog log) => log.Base.Index == 0 && log.Last.Index > 0
         && log.Slice(1, 1, long.MaxValue).Span is [{ Type: EntryType.Configuration } first]
         && IsAloneIn(ClusterConfiguration.Decode(first.Payload.Span));
+
+    /// <summary>The host's tick interval, or a longer sleep while the cluster is quiescent.</summary>
+    private TimeSpan TickInterval()
+    {
+        lock (Steps.Lock)
+        {
+            if (Steps.Server is { } server && Steps.TrySleep(server))
+            {
+                // Round up to a common grid, so that the process wakes once for many replicas. A heartbeat is then
+                // late by at most a quarter of the election timeout.
+                long grid = Math.Max(1, Min(server.Options.ElectionTimeout, LongestSleep).Ticks / 4);
+                long now = Time.Elapsed().Ticks;
+                long due = now + Min(server.UntilDue, LongestSleep).Ticks;
+                return new TimeSpan(due + grid - (due % grid) - now);
+            }
+        }
+
+        return _host.TickInterval;
+    }
 
     private void RunHousekeeping(RaftServer server)
     {

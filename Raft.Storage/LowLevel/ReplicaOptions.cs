@@ -51,6 +51,9 @@ public sealed record ReplicaOptions
     /// <summary>With <see cref="SnapshotInterval"/>: the pause between the snapshots of two members.</summary>
     internal TimeSpan SnapshotSpacing { get; init; }
 
+    /// <summary>Whether the clock uses <see cref="SharedThreads"/>, and sleeps while the cluster is idle.</summary>
+    internal bool SharesClock { get; init; }
+
     /// <summary>The least time between two rounds of <see cref="RaftReplica.Housekeeping"/>.</summary>
     internal TimeSpan HousekeepingInterval { get; init; }
 }

@@ -25,6 +25,7 @@ internal sealed class SerialExecutor : IDisposable
     private readonly bool _runsInline;
     private readonly Wakeup? _wakeup;
     private readonly Thread? _thread;
+    private readonly SharedJob? _job;
     private volatile bool _isStopped;
     private int _state;
     private int _isHandedOver;
@@ -35,12 +36,17 @@ internal sealed class SerialExecutor : IDisposable
     /// dedicated thread.
     /// </param>
     /// <param name="runsInline">False to use only the dedicated thread.</param>
-    public SerialExecutor(string name, Func<bool, bool> drain, bool runsInline = true)
+    /// <param name="threads">Lends the dedicated thread while there is work; null for a thread of its own.</param>
+    public SerialExecutor(string name, Func<bool, bool> drain, bool runsInline = true, SharedThreads? threads = null)
     {
         _drain = drain;
         _name = name;
         _runsInline = runsInline;
-        if (Platform.Simulation is null)
+        if (threads is not null)
+        {
+            _job = new SharedJob(threads, () => Run(isInline: false));
+        }
+        else if (Platform.Simulation is null)
         {
             _wakeup = new Wakeup();
             _thread = new Thread(RunThread) { Name = name, IsBackground = true };
@@ -76,12 +82,13 @@ internal sealed class SerialExecutor : IDisposable
     }
 
     /// <summary>After <see cref="Dispose"/>: waits for the dedicated thread to end. False after the timeout.</summary>
-    public bool Join(TimeSpan timeout) => _thread?.Join(timeout) ?? true;
+    public bool Join(TimeSpan timeout) => _thread?.Join(timeout) ?? _job?.Join(timeout) ?? true;
 
     public void Dispose()
     {
         _isStopped = true;
         _wakeup?.Signal();
+        _job?.Dispose();
     }
 
     private void Run(bool isInline)
@@ -100,6 +107,12 @@ internal sealed class SerialExecutor : IDisposable
 
     private void HandOver()
     {
+        if (_job is not null)
+        {
+            _job.Signal();
+            return;
+        }
+
         if (_wakeup is null)
         {
             Platform.Simulation!.Schedule(_name, () => Run(isInline: false));

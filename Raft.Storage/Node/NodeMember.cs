@@ -10,6 +10,8 @@ namespace Raft.Storage;
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
+    private const int FirstSegmentBytes = 256 * 1024;
+
     // A forwarded entry starts with a header that holds its proposal id. The header begins with these 16 bytes, which a
     // payload is very unlikely to begin with by chance.
     private static readonly byte[] ProposalHeaderPrefix =
@@ -49,7 +51,12 @@ internal sealed class NodeMember
         ReplicaOptions settings = new()
         {
             ProposalHeader = new ProposalHeader(ProposalHeaderPrefix),
-            ConfigureLog = options.ConfigureLog,
+            ConfigureLog = log => (options.ConfigureLog?.Invoke(log) ?? log) with
+            {
+                SharesThreads = true,
+                FirstSegmentBytes = FirstSegmentBytes,
+            },
+            SharesClock = true,
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
             Random = options.Random,
@@ -353,6 +360,10 @@ internal sealed class NodeMember
 
         if (Replica.ForwardedBytes > _options.Raft.MaxUncommittedBytes)
             return ProposeResult.Overloaded;
+
+        // A read makes a follower probe its idle leader, so that the proposal does not wait out a dead one's interval.
+        if (!mustQueueAfterForwarded && RaftSteps.IsQuiescent(server))
+            Replica.RequestRead(new ReadRequest<bool>(static () => true));
 
         Replica.Forward(_driver.WithHeader(payload), request);
         return ProposeResult.Accepted;

@@ -76,7 +76,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         }
         catch (StorageException failure)
         {
-            TimeSpan leaderTimeout = _options.Raft.ElectionTimeout + _options.Raft.IdleHeartbeatInterval;
+            TimeSpan leaderTimeout = _options.Raft.ElectionTimeout + IdleHeartbeats.IntervalOf(_options);
             if (!isStateUntouched() || !Cluster.CanRejoinAsync(failure, leaderTimeout).GetAwaiter().GetResult())
                 throw;
 

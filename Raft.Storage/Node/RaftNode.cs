@@ -87,6 +87,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly RequestQueue _requests;
     private NodeNetwork _network = null!;
     private readonly NodeMeter _meter;
+    private readonly IdleHeartbeats _idleHeartbeats;
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationToken _stopping;
     private readonly Lock _opening = new();
@@ -117,6 +118,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             options, _member, _network, EnterCluster,
             () => _requests.ReadAsync(new ReadRequest<bool>(static () => true), CancellationToken.None), _logger);
         _stopping = _stop.Token;
+        _idleHeartbeats = new IdleHeartbeats(options);
+        _member.Replica.Housekeeping += _idleHeartbeats.Update;
         _member.Replica.StartClock();
         _meter = new NodeMeter(
             options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0, _member.Replica.Scrubber);
@@ -705,6 +708,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Replica.Dispose();
         _watchers.Close("the node has stopped");
         _meter.Dispose();
+        _idleHeartbeats.Dispose();
     }
 
     /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>

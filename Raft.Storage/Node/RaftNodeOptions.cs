@@ -126,7 +126,8 @@ public sealed record RaftNodeOptions
     /// <summary>
     /// Settings of the algorithm. Unless they are set explicitly, <see cref="RaftOptions.MaxEntryBytes"/> is 16 MiB and
     /// <see cref="RaftOptions.MaxUncommittedBytes"/> 64 MiB. Election timeout and largest entry must be the same on all
-    /// nodes.
+    /// nodes. Once a process runs more than 16 nodes, an <see cref="RaftOptions.IdleHeartbeatInterval"/> of zero means
+    /// two election timeouts; set it to the heartbeat interval to prevent that.
     /// </summary>
     public RaftOptions Raft
     {

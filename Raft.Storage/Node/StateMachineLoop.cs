@@ -14,7 +14,7 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 }
 
 /// <summary>
-/// The apply loop of a <see cref="RaftNode{TResult}"/>. It runs the program's state machine on a dedicated thread, so
+/// The apply loop of a <see cref="RaftNode{TResult}"/>. It runs the program's state machine on a separate thread, so
 /// that a slow entry delays no heartbeat.
 /// </summary>
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
@@ -34,7 +34,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 
     public StateMachineLoop(
         IStateMachine<TResult> machine, Watchers<TResult> watchers, RaftNodeOptions options, ILogger logger)
-        : base("raft state machine", options.HasThreads ? ApplyThreading.Dedicated : ApplyThreading.Manual)
+        : base("raft state machine", options.HasThreads ? ApplyThreading.Dedicated : ApplyThreading.Manual,
+            SharedThreads.StateMachines)
     {
         _machine = machine;
         _watchers = watchers;

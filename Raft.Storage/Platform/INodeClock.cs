@@ -34,3 +34,30 @@ internal sealed class TimerClock : INodeClock
         Wake();
     }
 }
+
+/// <summary>A clock in real time, on the threads that all nodes of the process share.</summary>
+internal sealed class SharedClock : INodeClock
+{
+    private readonly Func<TimeSpan> _interval;
+    private readonly Action _tick;
+    private readonly SharedJob _job;
+
+    public SharedClock(Func<TimeSpan> interval, Action tick)
+    {
+        (_interval, _tick) = (interval, tick);
+        _job = new SharedJob(SharedThreads.Clocks, Tick);
+        Schedule();
+    }
+
+    public void Wake() => _job.Signal();
+
+    public void Dispose() => _job.Dispose();
+
+    private void Tick()
+    {
+        _tick();
+        Schedule();
+    }
+
+    private void Schedule() => _job.SignalAt(_interval() + BootClock.Now);
+}

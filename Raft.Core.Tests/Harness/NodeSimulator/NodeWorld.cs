@@ -107,7 +107,10 @@ internal sealed class NodeWorld : IDisposable
         if (node.Answers)
         {
             node.Clients.CollectResults();
-            if (!IsHealed && node.Clients.Waiting < 40)
+
+            // The callers pause for half of the time, so that faults also hit a quiescent cluster.
+            bool isPausing = Settings.IdleHeartbeats > 0 && Now % 4000 >= 2000;
+            if (!IsHealed && !isPausing && node.Clients.Waiting < 40)
             {
                 if (Chance(700))
                     node.Clients.Write();
@@ -248,6 +251,9 @@ internal sealed record NodeWorldSettings(int Seed)
     /// <summary>Whether a node is without a leader for longer than the callers' timeout.</summary>
     public bool HasLongOutage { get; init; }
 
+    /// <summary>The idle heartbeat interval, in election timeouts; 0: none.</summary>
+    public int IdleHeartbeats { get; init; }
+
     /// <summary>Milliseconds between two calls at a node.</summary>
     public int CallInterval { get; init; } = 15;
 
@@ -265,6 +271,7 @@ internal sealed record NodeWorldSettings(int Seed)
             CallInterval = random.Next(3) switch { 0 => 3, 1 => 60, _ => 15 },
             MaxUncommitted = random.Next(3) switch { 0 => 500, 1 => 6000, _ => 1_000_000 },
             HasLongOutage = random.Next(8) == 0,
+            IdleHeartbeats = random.Next(4) == 0 ? 2 : 0,
         };
     }
 }

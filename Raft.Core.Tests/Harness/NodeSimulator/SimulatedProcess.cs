@@ -23,6 +23,7 @@ internal sealed class SimulatedProcess : IDisposable
     private bool _isWorking;
     private bool _isPaused;
     private int _restores;
+    private int _tickSettings;
 
     public SimulatedProcess(NodeWorld world, int id)
     {
@@ -44,6 +45,8 @@ internal sealed class SimulatedProcess : IDisposable
     public int Incarnation { get; private set; }
 
     public bool IsUp { get; private set; }
+
+    public int TickCount { get; private set; }
 
     public SimulatedCallers Clients { get; }
 
@@ -87,6 +90,7 @@ internal sealed class SimulatedProcess : IDisposable
             {
                 ElectionTimeout = election,
                 HeartbeatInterval = election / 5,
+                IdleHeartbeatInterval = _world.Settings.IdleHeartbeats * election,
                 MaxEntryBytes = 5000,
                 MaxUncommittedBytes = _world.Settings.MaxUncommitted,
                 MaxAppendBytes = 1500,
@@ -113,7 +117,8 @@ internal sealed class SimulatedProcess : IDisposable
             ReportSyncsLate(_files.Log!);
             Found();
         });
-        _world.After(1, Tick);
+        _member.Replica.Steps.WakeClock = () => TickAfter(0);
+        TickAfter(1);
     }
 
     /// <summary>
@@ -326,14 +331,23 @@ internal sealed class SimulatedProcess : IDisposable
 
     private void Tick()
     {
-        int incarnation = Incarnation;
         if (!IsUp)
             return;
 
-        Do(member => member.Replica.Tick());
-        _world.After(Math.Max(1, (long)_member.Replica.UntilTick.TotalMilliseconds), () =>
+        TickCount++;
+        Do(member =>
         {
-            if (incarnation == Incarnation)
+            member.Replica.Tick();
+            TickAfter(Math.Max(1, (long)member.Replica.UntilTick.TotalMilliseconds));
+        });
+    }
+
+    private void TickAfter(long delay)
+    {
+        int setting = ++_tickSettings;
+        _world.After(delay, () =>
+        {
+            if (setting == _tickSettings)
                 Tick();
         });
     }

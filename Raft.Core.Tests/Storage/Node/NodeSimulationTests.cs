@@ -37,6 +37,32 @@ public sealed class NodeSimulationTests
     public void Proposals_KeepTheirOrderThroughALongOutage([Values(1, 4)] int seed) => Assert.That(
         NodeWorld.Play(new NodeWorldSettings(seed) { FaultInterval = 0, HasLongOutage = true }), Is.Null);
 
+    [Test]
+    public void AnIdleCluster_KeepsItsLeaderWithFewTicks()
+    {
+        using NodeWorld world = StartIdle();
+        SimulatedProcess leader = world.Nodes.Single(node => node.Leads);
+        int before = world.Nodes.Sum(node => node.TickCount);
+        world.Run(20_000);
+
+        Assert.That(leader.Leads);
+        Assert.That(world.Nodes.Sum(node => node.TickCount) - before, Is.LessThan(150), "4000 without sleep");
+    }
+
+    [Test]
+    public void AProposal_DoesNotWaitOutTheIntervalOfAFrozenIdleLeader()
+    {
+        using NodeWorld world = StartIdle();
+        world.Nodes.Single(node => node.Leads).Pause(10_000);
+        long before = world.Ledger.Acknowledged;
+        SimulatedCallers callers = world.Nodes.First(node => !node.Leads).Clients;
+        callers.WriteShort();
+        world.Run(6 * world.Settings.ElectionTimeout);
+        callers.CollectResults();
+
+        Assert.That(world.Ledger.Acknowledged, Is.GreaterThan(before));
+    }
+
     /// <summary>The offsets hit segment headers, records, snapshots and both copies of the metadata.</summary>
     [Test]
     public void DamageOnAllDisks_IsRepairedBeforeAPowerFailure([Range(1, 4)] int seed)
@@ -96,5 +122,13 @@ public sealed class NodeSimulationTests
         }
 
         Assert.That(longest, Is.LessThan(1000), "milliseconds without an answer");
+    }
+
+    private static NodeWorld StartIdle()
+    {
+        NodeWorld world = new(
+            new NodeWorldSettings(2) { FaultInterval = 0, CallInterval = 100_000_000, IdleHeartbeats = 20 });
+        world.Run(3000);
+        return world;
     }
 }

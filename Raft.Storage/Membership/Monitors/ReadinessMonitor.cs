@@ -57,6 +57,10 @@ internal sealed class ReadinessMonitor
     /// </summary>
     private long Setbacks => Volatile.Read(ref _stateChanges) + _context.Replica.Timeouts;
 
+    /// <summary>All ready nodes of a process check at the same moment, so that the thread pool wakes once.</summary>
+    private static TimeSpan UntilCommonCheck =>
+        IntervalWhenReady - TimeSpan.FromMilliseconds(Platform.TickCount % IntervalWhenReady.TotalMilliseconds);
+
     private bool WasRecentlyReady => Volatile.Read(ref _readyAt)
         > Platform.TickCount - (long)(IntervalWhenReady + _context.Options.RequestTimeout).TotalMilliseconds;
 
@@ -107,7 +111,7 @@ internal sealed class ReadinessMonitor
                 else if (_setbacksWhenCaughtUp != setbacks && await TryCatchUpAsync(stopping).ConfigureAwait(false))
                     Volatile.Write(ref _setbacksWhenCaughtUp, setbacks);
 
-                TimeSpan pause = Check().NotReadyReason is null ? IntervalWhenReady : Interval;
+                TimeSpan pause = Check().NotReadyReason is null ? UntilCommonCheck : Interval;
                 await Task.WhenAny(changed.Task, Platform.Delay(pause, stopping)).ConfigureAwait(false);
                 stopping.ThrowIfCancellationRequested();
             }

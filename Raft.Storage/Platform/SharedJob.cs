@@ -1,0 +1,74 @@
+namespace Raft.Storage.LowLevel;
+
+/// <summary>
+/// Takes the place of a dedicated thread: runs a function on <see cref="SharedThreads"/> after each signal, and never
+/// concurrently. Signals that arrive before a run begins share that run. Thread-safe.
+/// </summary>
+internal sealed class SharedJob : IDisposable
+{
+    private const int Idle = 0;
+    private const int Running = 1;
+    private const int Signalled = 2; // queued, or running and due to run again
+
+    // Like a thread, the job inherits its creator's culture and async locals, and leaks none to other jobs.
+    private readonly ExecutionContext? _context = ExecutionContext.Capture();
+    private readonly Lock _running = new();
+    private readonly SharedThreads _threads;
+    private readonly SharedTimer _timer;
+    private readonly Action _work;
+    private readonly Action _run;
+    private volatile bool _isStopped;
+    private int _state;
+
+    public SharedJob(SharedThreads threads, Action work)
+    {
+        (_threads, _work) = (threads, work);
+        _run = Run;
+        _timer = new SharedTimer(Signal);
+    }
+
+    public void Signal()
+    {
+        if (Interlocked.Exchange(ref _state, Signalled) == Idle)
+            _threads.Post(_run);
+    }
+
+    /// <summary>Signals at a time of <see cref="BootClock"/>, in place of the time of an earlier call.</summary>
+    public void SignalAt(TimeSpan due) => _timer.Set(due);
+
+    /// <summary>After <see cref="Dispose"/>: waits for a run that has begun. False after the timeout.</summary>
+    public bool Join(TimeSpan timeout)
+    {
+        if (!_running.TryEnter(timeout))
+            return false;
+
+        _running.Exit();
+        return true;
+    }
+
+    /// <summary>Prevents further runs.</summary>
+    public void Dispose()
+    {
+        _isStopped = true;
+        _timer.Cancel();
+    }
+
+    private void Run()
+    {
+        do
+        {
+            Interlocked.Exchange(ref _state, Running);
+            lock (_running)
+            {
+                if (_isStopped)
+                    return;
+
+                if (_context is null)
+                    _work();
+                else
+                    ExecutionContext.Run(_context, static work => ((Action)work!)(), _work);
+            }
+        }
+        while (Interlocked.CompareExchange(ref _state, Idle, Running) != Running);
+    }
+}
