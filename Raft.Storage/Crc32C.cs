@@ -1,9 +1,11 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Numerics;
 
 namespace Raft.Storage;
 
 /// <summary>CRC-32C (Castagnoli), as in iSCSI, hardware-accelerated where the processor supports it.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Crc32C
 {
     /// <summary>Computes the checksum of the bytes.</summary>

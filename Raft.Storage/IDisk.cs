@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace Raft.Storage;
 
 /// <summary>The mode in which <see cref="IDisk.Open"/> opens a file.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum DiskOpen
 {
     /// <summary>Read an existing file.</summary>
@@ -18,6 +21,7 @@ public enum DiskOpen
 /// that loses, tears and fails writes. Errors are <see cref="IOException"/> or
 /// <see cref="UnauthorizedAccessException"/>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IDisk
 {
     /// <summary>Whether the file exists.</summary>
@@ -61,6 +65,7 @@ public interface IDisk
 }
 
 /// <summary>An open file. Reads and writes take an explicit offset, so several threads may share it.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public interface IDiskFile : IDisposable
 {
     /// <summary>The path with which the file was opened.</summary>

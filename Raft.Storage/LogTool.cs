@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage;
 
 /// <summary>Prints and checks log files offline. It changes nothing, and takes no lock.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class LogTool
 {
     // The dot and the ten digits that end the name of a segment.

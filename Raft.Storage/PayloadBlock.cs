@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.ComponentModel;
 using System.Runtime.InteropServices;
 
 namespace Raft.Storage;
@@ -12,6 +13,7 @@ namespace Raft.Storage;
 /// <remarks>
 /// One thread fills a block; any thread may retain and release it.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class PayloadBlock : MemoryManager<byte>
 {
     /// <summary>Bytes of a block, unless a single payload needs more.</summary>

@@ -1,8 +1,11 @@
+using System.ComponentModel;
+
 namespace Raft.Storage;
 
 /// <summary>
 /// The count and duration of the log's fsyncs. Written by the thread that syncs the log, and readable from any thread.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SyncStatistics
 {
     private long _count;

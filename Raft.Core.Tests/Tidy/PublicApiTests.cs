@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
@@ -15,6 +16,16 @@ public sealed class PublicApiTests
         new TestCaseData(typeof(RaftServer).Assembly).SetArgDisplayNames("Raft.Core"),
         new TestCaseData(typeof(RaftLog).Assembly).SetArgDisplayNames("Raft.Storage"),
     ];
+
+    [Test]
+    public void CompletionOffersTheNodeButNotItsParts()
+    {
+        Type[] offered = [.. typeof(RaftNode).Assembly.GetExportedTypes().Where(type => !type.IsNested
+            && type.GetCustomAttribute<EditorBrowsableAttribute>()?.State != EditorBrowsableState.Never)];
+
+        Assert.That(offered, Has.Member(typeof(RaftNode)).And.No.Member(typeof(RaftReplica)));
+        Assert.That(offered, Has.Length.LessThan(50), "hide what an application never needs");
+    }
 
     [TestCaseSource(nameof(Packages))]
     public void EveryNewStableTypeAppearsInAnExample(object package)

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
@@ -6,10 +7,12 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Version">Identifies the code that computed it. Only digests of equal versions are compared.</param>
 /// <param name="Value">Is equal on all members that have applied the same entries.</param>
 /// <param name="Cost">The time that was spent computing it, which determines the pause until the next one.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public readonly record struct ComputedDigest(long Version, UInt128 Value, TimeSpan Cost);
 
 /// <summary>Computes digests of a state machine for <see cref="StateDigests"/>.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IDigestSource
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
@@ -22,6 +23,7 @@ namespace Raft.Storage.LowLevel;
 /// counts towards the quorum and nothing that it has acknowledged is lost.
 /// </para>
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class StateDigests
 {

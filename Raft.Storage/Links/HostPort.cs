@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
@@ -5,6 +6,7 @@ using System.Net;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Parses and compares addresses of the form host:port. An IPv6 host may be in brackets.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class HostPort
 {

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The purpose of a connection to another member.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum PeerLane
 {
@@ -17,6 +19,7 @@ public enum PeerLane
 /// <param name="Transport">The connection.</param>
 /// <param name="Version">The negotiated protocol version.</param>
 /// <param name="Receiver">Handles the frames that the peer sends on it; null if the protocol is one-way.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public readonly record struct PeerConnection(Transport Transport, int Version, IPeerReceiver? Receiver = null);
 
@@ -24,6 +27,7 @@ public readonly record struct PeerConnection(Transport Transport, int Version, I
 /// Supplies the handshake and the addresses to a <see cref="PeerMesh"/>, which keeps this node connected to the other
 /// members. Must be thread-safe.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IPeerHost
 {

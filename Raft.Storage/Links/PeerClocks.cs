@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
@@ -11,6 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <param name="wallClock">This node's wall clock, in milliseconds since the Unix epoch. It may jump.</param>
 /// <param name="monotonicClock">A monotonic clock, in milliseconds.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 
@@ -11,6 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// Large frames use a second connection (a lane), so that they do not delay the heartbeats on the main connection.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerLink : IPeerLink, IDisposable
 {

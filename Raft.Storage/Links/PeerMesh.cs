@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
@@ -9,6 +10,7 @@ namespace Raft.Storage.LowLevel;
 /// connected to this node. Methods that change the mesh or query its inbound connections need the lock that guards the
 /// Raft server. Any thread may read the links.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger) : IPeerLinks, IDisposable
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
@@ -6,6 +7,7 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Handles the frames that other nodes send.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IPeerReceiver
 {
@@ -24,6 +26,7 @@ public interface IPeerReceiver
 }
 
 /// <summary>State that an incoming connection reuses for each of its frames.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerFrameContext
 {
@@ -43,6 +46,7 @@ public sealed class PeerFrameContext
 /// counting this field (4 bytes, little-endian), and its kind (1 byte). The kinds 10 to 12 are reserved for messages of
 /// the application that hosts the node.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class PeerSession
 {

@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The categories of <see cref="RaftTracing"/>, as in RedisRaft's trace option.</summary>
 [Flags]
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum RaftTrace
 {

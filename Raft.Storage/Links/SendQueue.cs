@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The connection that a <see cref="SendQueue"/> writes to.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface ISendTarget
 {
@@ -25,6 +27,7 @@ public interface ISendTarget
 /// </remarks>
 /// <param name="transport">The connection.</param>
 /// <param name="onFailure">Called after a failed send or allocation has closed the queue.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure) : IFrameQueue
 {

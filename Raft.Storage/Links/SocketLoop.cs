@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
@@ -23,6 +24,7 @@ internal interface IDeferredWork
 /// The loop's thread may run work of unknown cost inline (<see cref="BeginInlineWork"/>). If that takes too long, a new
 /// thread takes over the loop, so that heartbeats still flow.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class SocketLoop
 {

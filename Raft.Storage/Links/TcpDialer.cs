@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Security;
@@ -6,6 +7,7 @@ using System.Net.Sockets;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Opens outbound TCP and TLS connections.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class TcpDialer
 {

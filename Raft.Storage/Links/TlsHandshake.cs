@@ -8,6 +8,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Runs the TLS handshake on a connected socket. If it fails, the socket is closed.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class TlsHandshake
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using System.Net;
@@ -10,6 +11,7 @@ namespace Raft.Storage.LowLevel;
 /// An open connection, as an <see cref="IDuplexPipe"/>: TCP, a Unix socket, TLS, or a pipe that the application
 /// supplies. One read and one write may be pending at a time; <see cref="Close"/> aborts both.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public abstract class Transport : IDuplexPipe, ISendTarget
 {

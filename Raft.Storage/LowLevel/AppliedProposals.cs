@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
@@ -14,6 +15,7 @@ namespace Raft.Storage.LowLevel;
 /// is applied after proposals of its new session. Session ids have no order, so the old session would replace the new
 /// one in the table. The node would then resend writes that were already applied.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class AppliedProposals
 {

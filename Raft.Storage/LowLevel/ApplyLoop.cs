@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The threads on which an <see cref="ApplyLoop"/> runs.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum ApplyThreading
 {
@@ -28,6 +30,7 @@ public enum ApplyThreading
 /// An exception from the state machine stops the loop and fails its replica. The state may be half changed, so nothing
 /// more is applied, read or saved in a snapshot.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public abstract class ApplyLoop : IDisposable
 {

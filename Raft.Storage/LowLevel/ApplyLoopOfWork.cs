@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The result of <see cref="ApplyLoop{TWork}.Execute"/>.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum WorkResult
 {
@@ -17,6 +19,7 @@ public enum WorkResult
 }
 
 /// <summary>Inspects a queued item.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public delegate void WorkVisitor<TWork>(in TWork work);
 
@@ -29,6 +32,7 @@ public delegate void WorkVisitor<TWork>(in TWork work);
 /// work, so it takes the lock once for each batch.
 /// </remarks>
 /// <typeparam name="TWork">An item of work: a committed entry, a read or an action.</typeparam>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public abstract class ApplyLoop<TWork> : ApplyLoop
     where TWork : struct

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
@@ -16,6 +17,7 @@ namespace Raft.Storage.LowLevel;
 /// reserve, and the log's own writes fail at an eighth. The next snapshot is assumed to be no larger than the latest
 /// one plus the log. Methods and properties need the consensus lock unless they are documented as thread-safe.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class DiskBudget
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Win32.SafeHandles;
 
@@ -7,6 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// Makes a file durable, and throws if the system could not. Use this instead of <c>FileStream.Flush(true)</c> and
 /// <c>RandomAccess.FlushToDisk</c>: on Unix, .NET 10 ignores a failed fsync.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class FileSync
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
@@ -7,6 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// A precondition that the leader checks before it appends a proposal. A follower sends it along with the forwarded
 /// proposal; it is not stored in the log.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IProposalCondition
 {
@@ -24,6 +26,7 @@ public interface IProposalCondition
 /// that guards the Raft server.
 /// </summary>
 /// <typeparam name="TWaiter">Identifies a request.</typeparam>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IProposalAdmission<TWaiter>
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
@@ -7,6 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// The callbacks and settings that a program gives its <see cref="RaftReplica"/>. This base interface holds those that
 /// do not involve individual requests; implement <see cref="IReplicaHost{TWaiter}"/>.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IReplicaHost
 {
@@ -55,6 +57,7 @@ public interface IReplicaHost
 /// the <see cref="ApplyLoop{TWork}"/>, which keeps their order.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IReplicaHost<TWaiter> : IReplicaHost
 {

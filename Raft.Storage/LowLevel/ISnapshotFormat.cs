@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
@@ -10,6 +11,7 @@ namespace Raft.Storage.LowLevel;
 /// changes. False if it runs on the apply loop, which does nothing else meanwhile.
 /// </param>
 /// <param name="Release">Runs on the apply loop after the attempt, also if it failed.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed record SnapshotCapture(Func<Stream, ulong> Write, bool IsConcurrent = false, Action? Release = null);
 
@@ -18,6 +20,7 @@ public sealed record SnapshotCapture(Func<Stream, ulong> Write, bool IsConcurren
 /// must hold the last entry, its time, the members and the <see cref="Proposals"/> together with the state, so that no
 /// crash can separate them. "Apply loop" below means the serial executor that applies committed entries.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface ISnapshotFormat
 {

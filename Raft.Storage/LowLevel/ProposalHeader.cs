@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 
@@ -11,6 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Sequence">
 /// The proposal's number within the session; 0 if the proposing node was the leader and appended the entry directly.
 /// </param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public readonly record struct ProposalId(long Session, long Sequence);
 
@@ -21,6 +23,7 @@ public readonly record struct ProposalId(long Session, long Sequence);
 /// <param name="marker">
 /// The prefix that identifies a header. A payload without a header must not begin with these bytes.
 /// </param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class ProposalHeader(byte[] marker)
 {

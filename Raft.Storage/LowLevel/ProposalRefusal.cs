@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Why a leader does not append a proposal. The values are sent to peers, so they must not change.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum ProposalRefusal : byte
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
@@ -19,6 +20,7 @@ namespace Raft.Storage.LowLevel;
 /// thread-safe unless documented otherwise.
 /// </para>
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using Raft.Core;
@@ -7,11 +8,13 @@ namespace Raft.Storage.LowLevel;
 /// <summary>An input to Raft that may append an entry.</summary>
 /// <param name="server">The server.</param>
 /// <param name="id">The id of the entry, if it is accepted.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
 
 /// <summary>What a batch of requests needs from Raft.</summary>
 [Flags]
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum BatchContent
 {
@@ -36,6 +39,7 @@ public enum BatchContent
 /// of requests, and does not copy their payloads.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class RaftReplica<TWaiter> : RaftReplica
 {

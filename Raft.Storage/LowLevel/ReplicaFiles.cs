@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
@@ -8,6 +9,7 @@ namespace Raft.Storage.LowLevel;
 /// A member's files: its identity and vote, its log, and its latest snapshot. The directory is locked until this is
 /// disposed.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class ReplicaFiles : IDisposable
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -5,6 +6,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The settings of a <see cref="RaftReplica{TWaiter}"/> that are fixed for its life.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed record ReplicaOptions
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
@@ -16,6 +17,7 @@ namespace Raft.Storage.LowLevel;
 /// snapshot's last entry. A "step" is one call into the Raft server under the consensus lock.
 /// </para>
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class SnapshotManager
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
@@ -7,6 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// completed in that time. The owner samples the queue at every tick, so that enqueuing an item need not read the
 /// clock.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class StallTimer(TimeProvider time)
 {

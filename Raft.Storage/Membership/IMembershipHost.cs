@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The stage that a node has reached in becoming a member of a cluster.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum MembershipPhase
 {
@@ -23,6 +25,7 @@ public enum MembershipPhase
 /// <summary>
 /// What a <see cref="ClusterMembership"/> needs from the program that hosts it. Implementations must be thread-safe.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IMembershipHost
 {

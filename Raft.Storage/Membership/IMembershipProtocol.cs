@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
@@ -7,6 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// implements this interface. Every method throws <see cref="IOException"/> if it gets no reply, even if the cause is
 /// cancellation.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public interface IMembershipProtocol
 {

@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Queries about members and configurations.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class MemberExtensions
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
@@ -6,6 +7,7 @@ namespace Raft.Storage.LowLevel;
 /// <summary>
 /// The kinds of <see cref="MembershipRequest"/>. The numbers are sent to peers, so they must not change.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum MembershipChange
 {
@@ -38,6 +40,7 @@ public enum MembershipChange
 /// <param name="Change">What to do.</param>
 /// <param name="NodeId">The member concerned. For a new member, 0 means the next unused id.</param>
 /// <param name="Address">The address of a member that is added or moved.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed record MembershipRequest(MembershipChange Change, int NodeId, string Address = "")
 {
@@ -77,6 +80,7 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
 }
 
 /// <summary>The outcome of a <see cref="MembershipRequest"/>.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public enum MembershipStatus
 {
@@ -108,6 +112,7 @@ public enum MembershipStatus
 /// <param name="Status">The outcome.</param>
 /// <param name="Text">The reason for a failure, the leader's address, or on success the cluster id.</param>
 /// <param name="NodeId">On success, the id of the member concerned.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed record MembershipReply(MembershipStatus Status, string Text = "", int NodeId = 0)
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
@@ -6,6 +7,7 @@ namespace Raft.Storage.LowLevel;
 /// A <see cref="TaskCompletionSource"/> whose continuations never run on the completing thread, because that thread may
 /// hold a lock. They run on the thread pool or, in a simulation test, on the simulator's scheduler.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class Completion() : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
 {
@@ -14,6 +16,7 @@ public sealed class Completion() : TaskCompletionSource(TaskCreationOptions.RunC
 }
 
 /// <inheritdoc cref="Completion"/>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class Completion<T>() : TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously)
 {

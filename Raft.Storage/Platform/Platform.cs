@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
@@ -14,6 +15,7 @@ namespace Raft.Storage.LowLevel;
 /// never use the pool or a timer directly. It uses <see cref="Delay"/>, <see cref="Yield"/> and, in place of a
 /// TaskCompletionSource, <see cref="Completion"/>.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class Platform
 {

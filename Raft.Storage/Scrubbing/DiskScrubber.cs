@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 
@@ -15,6 +16,7 @@ namespace Raft.Storage.LowLevel;
 /// on the size of the files.
 /// Damage that an ordinary read finds is repaired in the same way, even while scrubbing is off.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class DiskScrubber
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
@@ -11,6 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// null skips that comparison.
 /// </param>
 /// <param name="ClusterName">Its <see cref="MembershipOptions.ClusterName"/>.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed record BootstrapState(
     string Instance, string Phase, string ClusterId, string? Seeds, string ClusterName = "")
