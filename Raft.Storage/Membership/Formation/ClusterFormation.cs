@@ -124,6 +124,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     /// <summary>On the node that has bootstrapped, waits until all seeds are voters, or Raft has stopped.</summary>
     public async Task WaitForSeedsAsync(CancellationToken stopping)
     {
+        long began = Platform.Timestamp;
         while (context.Status is { Configuration.Members: var members } status)
         {
             string[] missing = [.. context.Options.Seeds.Where(
@@ -138,7 +139,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
                     + $"spell each address exactly as the {context.SettingNames.Address} of that node");
             }
 
-            await Platform.Delay(PollInterval, stopping).ConfigureAwait(false);
+            // Poll less often as the wait grows, or many groups that form at once take the processor from each other.
+            long pause = Math.Clamp(Platform.ElapsedSince(began).Ticks / 10, PollInterval.Ticks, RoundInterval.Ticks);
+            await Platform.Delay(new TimeSpan(pause), stopping).ConfigureAwait(false);
         }
 
         _waitReason = null;
