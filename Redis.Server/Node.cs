@@ -22,6 +22,7 @@ internal sealed class Node : INode
     private readonly AccessComparison _access;
     private readonly CertificateExpiryMonitor _certificates;
     private readonly Listener _listener;
+    private readonly CleanStop _cleanStop;
     private readonly ClientMaintenance _clientMaintenance;
     // As of the previous Raft state change: whether this node was the leader, and whether it knew of any leader.
     private bool _wasLeader;
@@ -87,6 +88,7 @@ internal sealed class Node : INode
         users.Deleted += user => _host.ApplyLoop.Post(() => DisconnectClientsOf(user, services));
         users.Changed += (user, _) => _host.ApplyLoop.Post(() => DisconnectSubscribersOf(user, services));
         _listener = new Listener(services);
+        _cleanStop = new CleanStop(_host, _listener, services.Drain, context.Scripts.Monitor, options.Raft, _logger);
         _host.Ticked += services.SlotIndexer.Tick;
         _clientMaintenance = new ClientMaintenance(
             services.Clients, services.SubscriptionBarrier, services.Role, services.Sampler.Sample, options,
@@ -210,9 +212,8 @@ internal sealed class Node : INode
 
     public async Task StopAsync()
     {
-        _listener.Dispose();
         TimeSpan limit = _skipsTransfer ? TimeSpan.Zero : _options.ShutdownTimeout;
-        await _host.Membership.ResignAsync(limit).ConfigureAwait(false);
+        await _cleanStop.RunAsync(limit).ConfigureAwait(false);
     }
 
     public ValueTask DisposeAsync()

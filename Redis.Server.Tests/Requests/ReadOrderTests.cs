@@ -88,18 +88,19 @@ internal sealed class ReadOrderTests
         Assert.That(client.Call("GET k"), Is.EqualTo("2"));
     }
 
-    [Test]
-    public void ABlockedCommandThatASnapshotHasServed_IsAnswered()
+    [TestCase("BLMOVE jobs taken LEFT LEFT 0", "-TIMEOUT")]
+    [TestCase("BLPOP jobs 0", "[jobs, a]")]
+    public void ABlockedCommandThatASnapshotHasServed_IsAnswered(string command, string reply)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         SimulatedClient client = cluster[2].Connect();
-        client.Send("BLPOP jobs 0");
+        client.Send(command);
         cluster.RunFor(50);
         cluster.Network.Hold(1, 2);
         cluster[1].Call("RPUSH jobs a");
         SendSnapshotToNode2(cluster);
 
-        Assert.That(client.Read(), Does.StartWith("-TIMEOUT"));
+        Assert.That(client.Read(), Does.StartWith(reply));
     }
 
     [Test]

@@ -19,7 +19,7 @@ internal sealed class ClientHistory
             ClosedAt = now(node).Time;
 
             // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
-            if (node.IsUp && node.Server == server && name[0] == Workload.General)
+            if (node is { IsUp: true, IsStopping: false } && node.Server == server && name[0] == Workload.General)
                 throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
         };
     }
@@ -37,6 +37,9 @@ internal sealed class ClientHistory
     public Operation? Pending => _answered < Operations.Count ? Operations[_answered] : null;
 
     public TimeSpan? ClosedAt { get; private set; }
+
+    /// <summary>Whether the client closed the connection, rather than its node.</summary>
+    public bool HasLeft { get; private set; }
 
     public bool IsReadingPaused { get; private set; }
 
@@ -62,6 +65,7 @@ internal sealed class ClientHistory
 
     public void Close()
     {
+        HasLeft |= ClosedAt is null;
         ClosedAt ??= _now(Node).Time;
         Connection.Dispose();
     }

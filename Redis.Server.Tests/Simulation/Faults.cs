@@ -13,8 +13,10 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
     /// <summary>Whether a fault has been injected since the last <c>heal</c>.</summary>
     public bool IsAnyActive { get; private set; }
 
+    private bool IsFailing => history.Failures is [.., var last] && last.To == TimeSpan.MaxValue;
+
     /// <summary>Whether the node itself is held up, so that no deadline applies to its clients.</summary>
-    public bool IsStalled(SimulatedNode node) => _stalled.Contains(node);
+    public bool IsStalled(SimulatedNode node) => _stalled.Contains(node) || node.IsStopping;
 
     /// <summary>A node by its id, or <c>leader</c>, or <c>f1</c>, <c>f2</c> and so on for the others.</summary>
     public SimulatedNode NodeOf(string word)
@@ -63,6 +65,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
     public void Heal()
     {
         IsAnyActive = false;
+        if (IsFailing)
+            history.Failures[^1] = (history.Failures[^1].From, cluster.Now);
+
         cluster.Network.Heal();
         foreach (SimulatedNode node in cluster.Nodes)
         {
@@ -93,10 +98,17 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             history.EverStalled.Add(node);
         }
 
+        if (!IsFailing && (verb != "stop" || cluster.Members.Any(member => !member.IsUp || member.IsStopping)))
+            history.Failures.Add((cluster.Now, TimeSpan.MaxValue));
+
+        if (verb == "crash")
+            history.Crashes.Add((node, cluster.Now));
+
         node.MayFailOnDisk |= verb is "fail-disk" or "fill-disk";
         Action inject = verb switch
         {
             "crash" => () => node.Crash(Enum.Parse<CrashKind>(words[1])),
+            "stop" => node.Stop,
             "cut-power" => () => node.Disk.CutAt = node.Disk.Steps + Number(words[1]),
             "fail-disk" => () => node.Disk.FailAt = node.Disk.Steps + Number(words[1]),
             "fill-disk" => () => node.FillDisk(Number(words[1])),

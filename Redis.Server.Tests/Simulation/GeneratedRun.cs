@@ -59,7 +59,7 @@ internal sealed class GeneratedRun : IDisposable
             Options = $"--raft.proxy-response-timeout {ResponseTimeout.TotalMilliseconds:0} --proto-max-bulk-len 1mb "
                 + "--raft.connection-timeout 600 --raft.response-timeout 400 --raft.reconnect-interval 30 "
                 + $"--raft.scrub-interval {(seed % 2 == 0 ? 100 : 2000)} "
-                + "--raft.digest-interval 20 "
+                + "--raft.digest-interval 20 --shutdown-timeout 2 "
                 + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
                 + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
                 + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "
@@ -273,7 +273,7 @@ internal sealed class GeneratedRun : IDisposable
     {
         TimeSpan now = _cluster.Now;
         SimulatedNode? leader = _cluster.CurrentLeader;
-        if (_faults.IsAnyActive || leader?.Term != _term
+        if (_faults.IsAnyActive || leader?.Term != _term || _cluster.Members.Any(node => node.IsStopping)
             || _cluster.Members.Any(node => !node.IsUp || node.Server.Host.Admission.State != NodeState.Up))
         {
             if (now - _disturbedAt > ElectionTimeout)

@@ -13,6 +13,18 @@ public sealed class GeneratedScheduleTests
     public void FurtherSeedsBreakNoRule([Values(200, 300, 400)] int first) => AssertSeedsHold(first, count: 100);
 
     [Test]
+    [Category("Long")]
+    public void DepartingWorkersLoseNoJob([Range(0, 19)] int seed)
+    {
+        List<ServerStep> steps = [];
+        Races races = new(new Random(seed), GeneratedRun.SettingsOf(seed), line => steps.Add(ServerStep.Parse(line)));
+        for (int episode = 0; episode < 6; episode++)
+            races.JobsOfDepartingWorkers();
+
+        Assert.That(GeneratedRun.Run(new ServerSchedule(seed, steps)).Failure, Is.Null);
+    }
+
+    [Test]
     public void AScheduleReplaysFromItsText()
     {
         ServerSchedule generated = ServerScheduleGenerator.Generate(3);

@@ -25,7 +25,9 @@ internal sealed class HistoryChecker
     {
         history.Clients.ForEach(SessionModel.Check);
         using OracleEngine engine = new();
+        JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();
+        jobs.Check();
     }
 
     /// <summary>Whether the entry ran its request, or made it wait.</summary>

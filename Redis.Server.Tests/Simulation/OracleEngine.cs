@@ -19,6 +19,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     private readonly RespWriter _reply = new();
     private readonly RespWriter _late = new();
     private readonly Dictionary<EntryPosition, (Operation Operation, Outcome Outcome)> _blocked = [];
+    private readonly Dictionary<EntryPosition, byte[]> _reserved = [];
     private readonly Dictionary<string, Operation> _interrupted = [];
 
     public OracleEngine()
@@ -121,6 +122,14 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     {
         if (_blocked.Remove(waiter, out (Operation, Outcome Outcome) blocked))
             (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_late.Written.ToArray(), Last.Index);
+    }
+
+    void IWaiterReplies.OnReserved(BlockedClient waiter) => _reserved[waiter.Id] = _late.Written.ToArray();
+
+    void IWaiterReplies.OnClaimed(EntryPosition waiter)
+    {
+        if (_blocked.Remove(waiter, out (Operation, Outcome Outcome) blocked))
+            (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_reserved[waiter], Last.Index);
     }
 
     void IWaiterReplies.OnInterrupted(BlockedClient waiter)

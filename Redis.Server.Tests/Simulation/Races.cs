@@ -103,6 +103,39 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         add($"run {20 * RoundTrip}");
     }
 
+    /// <summary>Jobs are pushed while workers leave, or their node stops or fails.</summary>
+    public void JobsOfDepartingWorkers()
+    {
+        string node = $"{random.Next(settings.Nodes) + 1}", queue = $"{JobChecker.QueuePrefix}{++_counter}";
+        string[] workers = [.. Enumerable.Range(1, 4).Select(number => $"{Client}{number}")];
+        Connect($"{random.Next(settings.Nodes) + 1}");
+        add($"run {(int)JobChecker.RecoveryTime.TotalMicroseconds}");
+        foreach (string worker in workers)
+        {
+            add($"connect {worker} {(worker == workers[^1] ? "leader" : node)}");
+            Send(worker, [.. Enumerable.Range(0, 4).Select(_ => random.Next(4) switch
+            {
+                0 => $"LMPOP 2 {queue} idle{++_counter} LEFT",
+                1 => $"BLMPOP 0 2 {queue} idle{++_counter} RIGHT COUNT 2",
+                _ => $"BLPOP {queue} idle{++_counter} 0",
+            })]);
+        }
+
+        string[] departures =
+            [$"stop {node}", $"stop {node}", $"crash {node} Lost", $"isolate {node}", $"close {workers[0]}"];
+        for (int push = 0, departsAt = random.Next(8); push < 12; push++)
+        {
+            add($"run {random.Next(2 * RoundTrip)}");
+            if (push == departsAt)
+                add(departures[random.Next(departures.Length)]);
+
+            Send(Client, $"RPUSH {queue} job{++_counter}");
+        }
+
+        add($"compact {random.Next(settings.Nodes) + 1}");
+        add($"run {4 * Election}");
+    }
+
     private void Connect(string node)
     {
         add("heal");

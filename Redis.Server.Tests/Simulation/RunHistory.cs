@@ -39,6 +39,12 @@ internal sealed class RunHistory
     /// <summary>When the first fault was injected. Before that no request may fail for lack of a leader.</summary>
     public TimeSpan FirstFaultAt { get; set; } = TimeSpan.MaxValue;
 
+    /// <summary>When faults were active, other than a clean stop of one node.</summary>
+    public List<(TimeSpan From, TimeSpan To)> Failures { get; } = [];
+
+    /// <summary>When nodes were killed or lost their power.</summary>
+    public List<(SimulatedNode Node, TimeSpan At)> Crashes { get; } = [];
+
     /// <summary>When the current or last period of faults and elections began.</summary>
     public TimeSpan DisturbedSince { get; set; }
 

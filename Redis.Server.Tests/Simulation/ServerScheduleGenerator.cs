@@ -50,6 +50,7 @@ internal sealed class ServerScheduleGenerator
         Traffic(Election, 60);
         Action[] episodes =
         [
+            CleanStop, _races.JobsOfDepartingWorkers,
             LoseLeader, LoseLeader, InstallSnapshot, InstallSnapshot, LateFrames, Lag, LoseMajority, Disks, Restart,
             Links, Settings, ReplaceNode, () => Add($"transfer {Follower()}"),
             _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,
@@ -229,6 +230,14 @@ internal sealed class ServerScheduleGenerator
         Traffic(_random.Next(20 * Millisecond), 15);
         for (int count = Pick(1, 1, 2, 2 * _nodes); count > 0; count--)
             Add(Crash(AnyNode()));
+    }
+
+    private void CleanStop()
+    {
+        Traffic(2 * Millisecond, 10);
+        Add($"stop {Victim()}");
+        Traffic(10 * Millisecond, 20);
+        Traffic(_random.Next(3 * Election), 30);
     }
 
     private void Links()

@@ -25,6 +25,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     private SimulatedProcess? _process;
     private Node? _server;
     private ServerOptions? _options;
+    private Completion _stopRequested = null!;
     private bool _isSyncing;
     private bool _isApplyStalled;
 
@@ -64,6 +65,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Its id in the cluster, which is <see cref="Id"/> only for the nodes that have formed it.</summary>
     public int MemberId => Server.Host.Self.NodeId;
 
+    /// <summary>Whether the process has been asked to stop, or has been removed, and still runs.</summary>
+    public bool IsStopping { get => field && IsUp; private set; }
+
     public bool IsUp => _process is { IsAlive: true };
 
     /// <summary>Whether one of its threads is suspended in the middle of its work.</summary>
@@ -98,8 +102,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         cluster.Trace($"n{id} starts");
         SimulatedProcess process = _process = new SimulatedProcess(cluster, this);
         (_isSyncing, _isApplyStalled) = (false, false);
+        IsStopping = false;
         process.Run(() =>
         {
+            _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _ = RunAsync(_server, process);
@@ -121,6 +127,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         process.CleanUp(() => server.DisposeAsync().AsTask().Wait());
         cluster.Scheduler.After(TimeSpan.Zero, null, server.Context.Scripts.Dispose); // once its threads have unwound
     });
+
+    /// <summary>Asks the process to stop, as SIGTERM does. It ends as time passes.</summary>
+    public void Stop() => Post(() => _stopRequested.TrySetResult());
 
     public void Dispose() => Crash();
 
@@ -257,8 +266,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         try
         {
             await server.StartAsync().ConfigureAwait(false);
-            await server.Ended.ConfigureAwait(false);
-            IsRemoved = process.IsAlive;
+            await (await Task.WhenAny(server.Ended, _stopRequested.Task).ConfigureAwait(false)).ConfigureAwait(false);
+            if (!process.IsAlive)
+                return;
+
+            IsStopping = true;
+            await server.StopAsync().ConfigureAwait(false);
+            IsRemoved = process.IsAlive && server.Host.Ended.IsCompletedSuccessfully;
         }
         catch (StorageException exception) when (startsDamaged && !server.Host.Replica.IsStarted)
         {

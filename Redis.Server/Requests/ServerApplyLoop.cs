@@ -66,7 +66,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     public long NextDueTime => Volatile.Read(ref _nextDue);
 
     /// <summary>The number of blocked commands of all nodes. Thread-safe.</summary>
-    public int WaiterCount => _context.Databases.Blocked.Count;
+    public int WaiterCount => _context.Databases.Blocked.Count + _context.Databases.Blocked.Reservations.Count;
 
     /// <summary>
     /// The number of blocked commands that will write a second key when they are woken, as BLMOVE does. Thread-safe.

@@ -15,6 +15,7 @@ namespace Redis.Server;
 /// its orphans and proposes a confirmation (<see cref="SessionEndedPayload"/>). The confirmation resumes the waiters of
 /// the node's current session (this run of its process), and removes the waiters of its earlier sessions. The leader
 /// removes the waiters of nodes that do not answer.
+/// <para>A node also claims or releases each <see cref="Reservation"/> of its clients, until it is gone.</para>
 /// </remarks>
 internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus consensus, NodeIdentity self,
     CommandContext context, RaftSection options, TimeProvider time) : IWaiterReconciler
@@ -23,6 +24,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private const int Interval = 500;
 
     private readonly HashSet<EntryPosition> _beingRemoved = [];
+    private readonly HashSet<EntryPosition> _beingClaimed = [];
     // Measures how long the leader has been unreachable.
     private readonly StallTimer _noLeaderTimer = new(time);
     // Measures how long the first overdue waiter has stayed blocked past its timeout.
@@ -31,8 +33,11 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     private Dictionary<EntryPosition, long> _dueAt = [];
     private bool _isConfirming;
     private bool _hasSuspendedOrphans;
+    private bool _isClaimPosted;
     private int _isPosted;
     private long _nextCheck;
+
+    public bool IsClaiming => _beingClaimed.Count > 0;
 
     private BlockedClients Blocked => context.Databases.Blocked;
 
@@ -45,7 +50,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         bool isCutOff =
             _noLeaderTimer.HasExpired(consensus.Replica.ReachesLeader ? 0 : 1, options.ProxyResponseTimeout);
         long now = time.Milliseconds();
-        if ((now < _nextCheck && !isCutOff) || Blocked.Count == 0)
+        if ((now < _nextCheck && !isCutOff) || applyLoop.WaiterCount == 0)
             return;
 
         _nextCheck = now + Interval;
@@ -61,6 +66,15 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
     {
         if (Interlocked.Exchange(ref _isPosted, 1) == 0)
             applyLoop.Post(Reconcile);
+    }
+
+    public void ClaimSoon()
+    {
+        if (_isClaimPosted)
+            return;
+
+        _isClaimPosted = true;
+        applyLoop.Post(Claim);
     }
 
     public void OnWaiterWithoutClient(long session)
@@ -95,7 +109,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         // A waiter's IncarnationId is the session that proposed the waiter. If the session is unknown (0), the waiter
         // belongs to the node that was leader when the waiter's entry was appended.
         long ownTerm = consensus.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-        bool needsConfirmation = false;
+        bool needsConfirmation = Blocked.Reservations.NewestFirst()
+            .Any(one => one.Waiter.Node == self.NodeId && one.Waiter.IncarnationId != session);
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
@@ -119,6 +134,35 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         // Confirm only after the suspended orphans are removed, because the confirmation would resume them too.
         if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
             _isConfirming = consensus.ProposeQueued(SessionEndedPayload.Build(self.NodeId, session), OnConfirmed);
+
+        Claim();
+    }
+
+    /// <summary>Claims or releases, in one entry, this session's reservations that have no entry in flight.</summary>
+    private void Claim()
+    {
+        _isClaimPosted = false;
+        List<(EntryPosition Waiter, bool IsClaimed)> items = [];
+        foreach (Reservation reservation in Blocked.Reservations.NewestFirst())
+        {
+            EntryPosition id = reservation.Waiter.Id;
+            if (reservation.Waiter.IncarnationId == consensus.Session && !_beingClaimed.Contains(id)
+                && Requests.PresenceOf(id) is not ClientPresence.Pending and var presence)
+            {
+                items.Add((id, presence == ClientPresence.Present));
+            }
+        }
+
+        long term = applyLoop.LastApplied.Term;
+        if (items.Count > 0 && consensus.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
+            items.ForEach(item => _beingClaimed.Add(item.Waiter));
+
+        void OnCompleted(ProposalFate fate)
+        {
+            items.ForEach(item => _beingClaimed.Remove(item.Waiter));
+            if (applyLoop.LastApplied.Term != term)
+                ClaimSoon(); // claims count only in their own term
+        }
     }
 
     private void OnConfirmed(ProposalFate fate)
@@ -141,7 +185,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
         Dictionary<EntryPosition, long> dueAt = [];
         foreach ((EntryPosition id, _) in Requests.Clients)
         {
-            if (Blocked.Find(id) is { Deadline: < long.MaxValue } waiter)
+            if ((Blocked.Find(id) ?? Blocked.Reservations.Find(id)?.Waiter) is { Deadline: < long.MaxValue } waiter)
                 dueAt[id] = _dueAt.GetValueOrDefault(id, now + (waiter.Deadline - applyLoop.ClusterTime));
         }
 
@@ -164,6 +208,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
             return;
 
         HashSet<int> nodes = [.. Blocked.InArrivalOrder
+            .Concat(Blocked.Reservations.NewestFirst().Select(static reservation => reservation.Waiter))
             .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != self.NodeId)
             .Select(static waiter => waiter.Node)];
         if (nodes.Count == 0)

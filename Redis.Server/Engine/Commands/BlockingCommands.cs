@@ -34,6 +34,10 @@ internal enum UnblockReason : byte
 /// Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended until their node
 /// confirms that their clients are still connected (<see cref="BeginTerm"/>).
 /// </para>
+/// <para>
+/// The log cannot know whether a client is still there when its waiter is served. So the waiter pops at once, as in
+/// Redis, but into a <see cref="Reservation"/>, which its node has to claim.
+/// </para>
 /// </remarks>
 internal sealed class BlockingCommands
 {
@@ -71,6 +75,9 @@ internal sealed class BlockingCommands
 
     /// <summary>Whether a blocked command is being run again.</summary>
     public bool IsServing => _servedKey != null;
+
+    /// <summary>While a waiter is served, where its command records the elements that it removes for good.</summary>
+    public Reservation? Reserving { get; private set; }
 
     /// <summary>
     /// Whether the current command may pop from <paramref name="key"/>. Normally any key is allowed, as in Redis 7.2.
@@ -156,6 +163,13 @@ internal sealed class BlockingCommands
     /// </summary>
     public bool Unblock(EntryPosition id, UnblockReason reason)
     {
+        // An older reservation is left to its node, which releases several in the order that restores the list.
+        if (reason == UnblockReason.Disconnected && _clients.Reservations.Find(id) is { } reservation
+            && _clients.Reservations.IsNewestOfItsNode(reservation))
+        {
+            Release(reservation);
+        }
+
         if (_clients.Find(id) is not { } client)
             return false;
         if (reason == UnblockReason.Error)
@@ -163,6 +177,27 @@ internal sealed class BlockingCommands
         else
             End(client, static reply => reply.NullArray());
         return true;
+    }
+
+    /// <summary>Hands the reserved elements to their client for good.</summary>
+    public void Claim(Reservation reservation)
+    {
+        _clients.Reservations.Remove(reservation);
+        _context.Once.OnClaimed(reservation);
+        Replies!.OnClaimed(reservation.Waiter.Id);
+    }
+
+    /// <summary>Puts reserved elements back. If their client still waits, its node repeats the command.</summary>
+    public void Release(Reservation reservation)
+    {
+        PutBack(reservation);
+        Replies!.OnInterrupted(reservation.Waiter);
+    }
+
+    public void ReleaseWhere(Func<BlockedClient, bool> which)
+    {
+        foreach (Reservation reservation in _clients.Reservations.NewestFirst().Where(one => which(one.Waiter)))
+            Release(reservation);
     }
 
     /// <summary>
@@ -206,6 +241,9 @@ internal sealed class BlockingCommands
     public void BeginTerm()
     {
         Unblock(static client => client.IncarnationId == 0);
+        if (_clients.Reservations.Count > 0)
+            Replies!.OnSuspended(); // a restarted node has to release the reservations of its earlier session
+
         if (_context.Version < GroupVersion.SuspendedWaits || _clients.Count == 0)
             return;
 
@@ -226,6 +264,7 @@ internal sealed class BlockingCommands
     /// </param>
     public void EndSessions(int node, long currentSession, Func<BlockedClient, string?>? getError = null)
     {
+        ReleaseWhere(client => client.IncarnationId != currentSession && client.Node == node);
         foreach (BlockedClient client in _clients.InArrivalOrder
             .Where(client => client.IncarnationId != currentSession && client.Node == node).ToArray())
         {
@@ -244,7 +283,8 @@ internal sealed class BlockingCommands
 
     private void Unblock(Func<BlockedClient, bool> which)
     {
-        foreach (BlockedClient client in _clients.InArrivalOrder.Where(which).ToArray())
+        IEnumerable<BlockedClient> served = _clients.Reservations.NewestFirst().Select(static one => one.Waiter);
+        foreach (BlockedClient client in served.Concat(_clients.InArrivalOrder).Where(which).ToArray())
         {
             End(client, static reply => reply.Error(
                 "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"u8));
@@ -260,7 +300,11 @@ internal sealed class BlockingCommands
 
     private void End(BlockedClient client, RespWriter reply, bool isRefused)
     {
-        _clients.Remove(client);
+        if (_clients.Reservations.Find(client.Id) is { } reservation)
+            PutBack(reservation);
+        else
+            _clients.Remove(client);
+
         if (reply.ErrorCount > 0 && _context.CallMeter is { } meter)
         {
             _parser.Parse(client.Frame, out _);
@@ -284,11 +328,33 @@ internal sealed class BlockingCommands
         RespWriter reply = _context.Reply = Replies!.Begin(client.Id);
         _servedKey = key;
         IsWaiting = false;
+        Reservation? reservation = Reserving = MayReserve(client, key) ? new Reservation(client) : null;
         _context.Once.Serve(client, _context.Table.Find(args[0])!, args);
         _servedKey = null;
+        Reserving = null;
         if (IsWaiting)
             Replies.OnStillBlocked();
+        else if (reservation is { Taken.Count: > 0 })
+            Reserve(reservation);
         else
             End(client, reply, isRefused: false);
+    }
+
+    /// <summary>Whether the waiter has a node that can claim, and its key stays in this group until then.</summary>
+    private bool MayReserve(BlockedClient client, byte[] key) => _context.Version >= GroupVersion.Reservations
+        && client.IncarnationId != 0 && _context.Slots?.IsMigrating(key) != true;
+
+    private void Reserve(Reservation reservation)
+    {
+        _clients.Remove(reservation.Waiter);
+        _clients.Reservations.Add(reservation);
+        Replies!.OnReserved(reservation.Waiter);
+    }
+
+    private void PutBack(Reservation reservation)
+    {
+        _clients.Reservations.Remove(reservation);
+        foreach (TakenElements taken in reservation.Taken)
+            taken.PutBack(_context, reservation.Waiter.Database);
     }
 }

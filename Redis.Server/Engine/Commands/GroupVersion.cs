@@ -178,6 +178,9 @@ internal static class GroupVersion
     /// </summary>
     public const int SuspendedWaits = 4;
 
+    /// <summary>What a blocked command pops is put back unless the client's node claims it.</summary>
+    public const int Reservations = 5;
+
     /// <summary>The entry of a transaction carries its watched keys (<see cref="ReplicatedWatches"/>).</summary>
     public const int ReplicatedWatches = 4;
 

@@ -29,4 +29,7 @@ internal interface ISlotRules
 
     /// <summary>The error for a script's call on keys that this group does not serve, or null.</summary>
     string? RefusalInScript(Command command, CommandArgs args);
+
+    /// <summary>Whether the key's slot is moving from this group to another.</summary>
+    bool IsMigrating(ReadOnlySpan<byte> key);
 }

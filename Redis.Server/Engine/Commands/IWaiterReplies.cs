@@ -50,6 +50,19 @@ internal interface IWaiterReplies
     {
     }
 
+    /// <summary>
+    /// Called instead of <see cref="End"/> if the waiter now has a <see cref="Reservation"/>. The reply is complete,
+    /// but must be held back until <see cref="OnClaimed"/>.
+    /// </summary>
+    void OnReserved(BlockedClient waiter)
+    {
+    }
+
+    /// <summary>Sends the reply that was held back since <see cref="OnReserved"/>.</summary>
+    void OnClaimed(EntryPosition waiter)
+    {
+    }
+
     /// <summary>The reply is complete: sends it, and resumes with the client's next command.</summary>
     void End(EntryPosition waiter);
 }

@@ -22,6 +22,9 @@ internal static class EntryPayload
     /// <summary>Unblocks a client after a timeout, CLIENT UNBLOCK or a disconnect.</summary>
     public const byte Unblock = 3;
 
+    /// <summary>Claims or releases elements that are reserved for waiters (<see cref="ClaimPayload"/>).</summary>
+    public const byte Claim = 43;
+
     /// <summary>New values of the replicated options that affect data (<c>SharedOptions</c>).</summary>
     public const byte Options = 16;
 

@@ -322,6 +322,9 @@ internal sealed class CommandRunner(
                         context.Waiting.Unblock(waiter, reason);
 
                     break;
+                case EntryPayload.Claim:
+                    ClaimPayload.Apply(payload, context);
+                    break;
                 // A node has left or restarted. Drop the blocked commands that came from its ended sessions. A session
                 // is one run of the node's process.
                 case EntryPayload.SessionEnded:

@@ -24,6 +24,7 @@ internal static class EngineState
         context.Users.EntryTime = () => context.Now;
         context.SnapshotParts =
         [
+            new ReservationsPart(context),
             new BlockedClientsPart(context.Databases.Blocked), context.Scripts.Cache, context.Scripts.Libraries,
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
             context.ReplicatedWatches, context.SubscriberCounts,

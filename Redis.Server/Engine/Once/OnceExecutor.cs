@@ -82,7 +82,8 @@ internal sealed class OnceExecutor(CommandContext context)
             return true;
         }
 
-        if (context.Databases.Blocked.Find(request.Token) is not { } waiter)
+        BlockedClients blocked = context.Databases.Blocked;
+        if ((blocked.Find(request.Token) ?? blocked.Reservations.Find(request.Token)?.Waiter) is not { } waiter)
             return false;
 
         if (!request.Fingerprint.Matches(waiter.Once!.Fingerprint))
@@ -137,7 +138,11 @@ internal sealed class OnceExecutor(CommandContext context)
         }
         else if (!context.Waiting.IsWaiting)
         {
-            Store(request, CapturedReply.Written);
+            if (context.Waiting.Reserving is { Taken.Count: > 0 } reservation)
+                reservation.TokenReply = CapturedReply.Written.ToArray();
+            else
+                Store(request, CapturedReply.Written);
+
             Send(CapturedReply.Written, request.Version, reply);
         }
         else if (!context.Waiting.IsServing) // a command that blocks again already has its token attached
@@ -160,6 +165,13 @@ internal sealed class OnceExecutor(CommandContext context)
         Begin(once.Version);
         RunBlockedCommand(command, args);
         End(once.Request);
+    }
+
+    /// <summary>Stores the reply of a blocked command whose elements can no longer be put back.</summary>
+    public void OnClaimed(Reservation reservation)
+    {
+        if (reservation is { Waiter.Once: { } once, TokenReply.Length: > 0 })
+            Store(once.Request, reservation.TokenReply);
     }
 
     /// <summary>

@@ -113,6 +113,9 @@ internal sealed class BlockedClients
     /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
+    /// <summary>The commands that have been served, and wait only for their node's claim.</summary>
+    public Reservations Reservations { get; } = new();
+
     /// <summary>The number of waiters that will modify a second key. May be read from any thread.</summary>
     public int BlockedMoveCount => _blockedMoveCount;
 
@@ -277,6 +280,7 @@ internal sealed class BlockedClients
     /// </summary>
     public void OnFlushing(int database)
     {
+        Reservations.OnFlushing(database);
         foreach (BlockedClient client in _byId.Values)
         {
             foreach (byte[] key in client.IsGroupRead && client.Database == database ? client.Keys : [])

@@ -48,6 +48,9 @@ internal sealed class ClientServices
 
     public ClientPause ClientPause { get; } = new();
 
+    /// <summary>Finishes the requests in flight before this node stops or is removed.</summary>
+    public ClientDrain Drain => field ??= new ClientDrain(Clients, ClientPause, Host);
+
     public required Channels Channels { get; init; }
 
     /// <summary>Delays changes of subscriptions until the log counts them.</summary>

@@ -18,6 +18,8 @@ internal static class MemberCommands
     private const CommandFlags Flags =
         CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading | CommandFlags.Stale;
 
+    private static readonly string[] DrainRequest = ["RAFT.NODE", "DRAIN"];
+
     public static IReadOnlyList<Command> Rows { get; } =
         [new LocalCommand("raft.node", -2, Flags, AclCategories.None, Node)];
 
@@ -40,6 +42,12 @@ internal static class MemberCommands
         {
             reply.BulkString(client.Services.Membership.Instance);
             return true;
+        }
+
+        if (args.Is(1, "drain"u8) && args.Count == 2)
+        {
+            _ = DrainAsync(client);
+            return false;
         }
 
         // Subcommands that modules have registered. They take no arguments, and any node answers them.
@@ -73,7 +81,7 @@ internal static class MemberCommands
             case ("remove", 3):
             case ("remove", 4) when args.Is(3, "force"u8):
                 return !TryParseId(args[2], minId: 1, reply, out int removed)
-                    || Submit(client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 });
+                    || Remove(client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 }, [removed]);
             case ("remove", 4):
                 reply.Error(Errors.Syntax);
                 return true;
@@ -148,7 +156,56 @@ internal static class MemberCommands
             pairs.Add((voter, successor));
         }
 
-        return Submit(client, new(MembershipChange.Replace, 0) { Replacements = pairs });
+        return Remove(
+            client, new(MembershipChange.Replace, 0) { Replacements = pairs }, [.. pairs.Select(pair => pair.Voter)]);
+    }
+
+    /// <summary>
+    /// Like <see cref="Submit"/>, but first lets the leaving members answer their writes in flight, because they will
+    /// not learn what is committed afterwards.
+    /// </summary>
+    private static bool Remove(ClientConnection client, MembershipRequest request, int[] leaving)
+    {
+        _ = RemoveAsync();
+        return false;
+
+        async Task RemoveAsync()
+        {
+            ClientServices services = client.Services;
+            Task drained = Task.WhenAll(leaving.Distinct().Select(id => RequestDrainAsync(services, id)));
+            await Task.WhenAny(drained, Platform.Delay(services.Options.Raft.ElectionTimeout / 2))
+                .ConfigureAwait(false);
+            Submit(client, request);
+        }
+    }
+
+    private static async Task RequestDrainAsync(ClientServices services, int id)
+    {
+        TimeSpan timeout = services.Options.Raft.ElectionTimeout;
+        string? address = services.Host.Consensus.Read(
+            (server, _) => server.Status().Peers.Any(peer => peer.Id == id && peer.Silence < timeout)
+                ? server.Configuration.Find(id)?.Address : null,
+            null);
+        using CancellationTokenSource limit = new(timeout, Platform.Time);
+        try
+        {
+            if (id == services.Host.Self.NodeId)
+                await services.Drain.PauseAsync(timeout).ConfigureAwait(false);
+            else if (address is not null)
+                await services.Host.NodeClient.CallAsync(address, DrainRequest, limit.Token).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException)
+        {
+            // A member that does not answer is removed all the same.
+        }
+    }
+
+    /// <summary>DRAIN, which the leader sends before it removes this node. Replies 1 if no write is left.</summary>
+    private static async Task DrainAsync(ClientConnection client)
+    {
+        ClientServices services = client.Services;
+        bool isDrained = await services.Drain.PauseAsync(services.Options.Raft.ElectionTimeout).ConfigureAwait(false);
+        services.Host.ApplyLoop.Complete(client.Requests, reply => reply.Integer(isDrained));
     }
 
     /// <summary>Whether all members support the features of a version. If not, writes an error reply.</summary>

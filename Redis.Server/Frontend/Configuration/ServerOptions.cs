@@ -117,7 +117,7 @@ internal sealed class ServerOptions(OptionTable table)
 
     private readonly IntegerOption _shutdownTimeout = table.Add(new IntegerOption(
         "shutdown-timeout", 10, 0, int.MaxValue, "s", None,
-        "How long a leader that stops waits for another node to take over."));
+        "How long a node that stops may take to send its last replies and to hand over leadership."));
 
     public TimeSpan ShutdownTimeout => TimeSpan.FromSeconds(_shutdownTimeout.Value);
 

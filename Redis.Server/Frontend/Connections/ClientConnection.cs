@@ -307,7 +307,9 @@ internal sealed class ClientConnection
         while (true)
         {
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
+            Requests.IsSubmitting = true;
             bool needsInput = Pipeline.SubmitBatch();
+            Requests.IsSubmitting = false;
             // A connection beyond maxclients is closed unless its first input was the handshake of another node.
             // The apply thread may be setting _closing for QUIT, so false must never be written back.
             if (needsInput && _isOverLimit && _peer is null)

@@ -24,6 +24,9 @@ internal interface IApplyLoop
     /// <summary>The number of this node's clients that wait in a blocking command. Apply thread only.</summary>
     int BlockedClients { get; }
 
+    /// <summary>The blocked commands of this node's clients. Apply thread only.</summary>
+    BlockedRequests Blocked { get; }
+
     /// <summary>How often work was moved from a network thread to the loop's dedicated thread. Thread-safe.</summary>
     long HandOverCount { get; }
 

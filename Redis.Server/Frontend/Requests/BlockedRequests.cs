@@ -1,3 +1,5 @@
+using Raft.Storage;
+
 namespace Redis.Server.Frontend;
 
 /// <summary>
@@ -15,6 +17,12 @@ internal interface IWaiterReconciler
     /// </summary>
     void ReconcileSoon();
 
+    /// <summary>Schedules the claim or release of this node's reservations right after the queued work.</summary>
+    void ClaimSoon();
+
+    /// <summary>Whether a claim has been proposed, and its outcome is not known yet.</summary>
+    bool IsClaiming { get; }
+
     /// <summary>Called when a command has blocked and no client of this node waits for it.</summary>
     /// <param name="session">Identifies the run of the node process that proposed the command.</param>
     void OnWaiterWithoutClient(long session);
@@ -28,6 +36,8 @@ internal interface IWaiterReconciler
 internal sealed class BlockedRequests : IWaiterReplies
 {
     private readonly Dictionary<EntryPosition, RequestStream> _streams = [];
+    // The replies to the clients in _streams that have a reservation.
+    private readonly Dictionary<EntryPosition, byte[]> _heldReplies = [];
     private readonly IApplyLoop _loop;
     private readonly CommandContext _context;
     private readonly Responder _responder;
@@ -55,7 +65,10 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>INFO blocked_clients.</summary>
-    public int Count => _streams.Count;
+    public int Count => _streams.Count - _heldReplies.Count;
+
+    /// <summary>The tick count before which nothing is claimed, because this node is about to be removed.</summary>
+    public long ClaimsResumeAt { get; set; }
 
     /// <summary>The blocked clients, by the entries of their commands.</summary>
     public IReadOnlyCollection<KeyValuePair<EntryPosition, RequestStream>> Clients => _streams;
@@ -82,6 +95,9 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (!_streams.TryGetValue(waiter, out RequestStream? stream))
             return UnblockReason.Disconnected;
 
+        if (stream.IsWithdrawn)
+            return UnblockReason.TimedOut;
+
         // A connected client keeps waiting, unless CLIENT UNBLOCK was called for its oldest unanswered request.
         if (!stream.IsGone)
             return stream.RequestedUnblock.Number == stream.LastAnswered + 1 ? stream.RequestedUnblock.Reason : null;
@@ -97,6 +113,9 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </summary>
     public bool Unblock(RequestStream stream, UnblockReason reason)
     {
+        if (_heldReplies.Count > 0)
+            Reconciler?.ClaimSoon();
+
         if ((reason == UnblockReason.Disconnected ? stream.BlockedEntry : stream.UnblockableEntry) is not { } entry)
             return false;
 
@@ -107,6 +126,64 @@ internal sealed class BlockedRequests : IWaiterReplies
 
         Reconciler?.Remove(entry, reason);
         return true;
+    }
+
+    /// <summary>Ends the client's present and future blocking commands without a result.</summary>
+    public void Withdraw(RequestStream stream)
+    {
+        stream.IsWithdrawn = true;
+        Reconciler?.ReconcileSoon();
+    }
+
+    /// <summary>Whether the reply to a reservation of this node would reach its client.</summary>
+    public ClientPresence PresenceOf(EntryPosition waiter)
+    {
+        // The reply is missing if the reservation came in a snapshot. The command is then repeated after its release.
+        if (!_streams.TryGetValue(waiter, out RequestStream? stream) || stream.IsGone || stream.IsWithdrawn
+            || !_heldReplies.ContainsKey(waiter))
+        {
+            return ClientPresence.Gone;
+        }
+
+        ClientPresence presence =
+            Platform.TickCount < ClaimsResumeAt ? ClientPresence.Pending : stream.Client.Probe(waiter);
+        if (presence == ClientPresence.Gone)
+            WithdrawAllOf(stream.Output);
+
+        return presence;
+    }
+
+    /// <summary>Holds back the reply that was written since <see cref="Begin"/>.</summary>
+    public void OnReserved(BlockedClient waiter)
+    {
+        if (_served is not { } stream)
+        {
+            Reconciler?.OnWaiterWithoutClient(waiter.IncarnationId);
+            return;
+        }
+
+        Reconciler?.ClaimSoon();
+        if (_reply.IsDropped)
+        {
+            End(waiter.Id); // disconnects the client
+            return;
+        }
+
+        // For CLIENT LIST and CLIENT UNBLOCK, the command has been served.
+        _heldReplies[waiter.Id] = _reply.Written.ToArray();
+        stream.BlockedEntry = null;
+        stream.ForgetEntry(stream.Head!.Number);
+        _context.Invalidations.FlushOwnChanges();
+        OnStillBlocked();
+    }
+
+    public void OnClaimed(EntryPosition waiter)
+    {
+        if (_heldReplies.TryGetValue(waiter, out byte[]? reply))
+        {
+            Begin(waiter).Raw(reply);
+            End(waiter);
+        }
     }
 
     /// <summary>Tells a waiter's client, if it is connected here, that the outcome of its command is unknown.</summary>
@@ -136,6 +213,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         if (_streams.Remove(waiter, out RequestStream? stream))
         {
+            _heldReplies.Remove(waiter);
             stream.BlockedEntry = null;
             Answer(stream, stream.Head!);
             _context.Invalidations.FlushOwnChanges();
@@ -170,6 +248,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (ReasonToRemove(waiter.Id) is not { } reason)
         {
             _streams.Remove(waiter.Id);
+            _heldReplies.Remove(waiter.Id);
             stream.BlockedEntry = null;
             Resume(stream, stream.Head!, waiter);
             return;
@@ -191,9 +270,12 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         BlockedClients waiters = _context.Databases.Blocked;
         foreach (EntryPosition waiter in _streams.Keys.Where(waiter => waiters.Find(waiter) is null).ToArray())
-            Abandon(waiter);
+        {
+            if (waiters.Reservations.Find(waiter) is null)
+                Abandon(waiter);
+        }
 
-        if (waiters.Count > 0)
+        if (waiters.Count > 0 || waiters.Reservations.Count > 0)
             Reconciler?.ReconcileSoon();
     }
 
@@ -201,6 +283,13 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// Called after an election: no waiter is served until its node confirms that the client still waits.
     /// </summary>
     public void OnSuspended() => Reconciler?.ReconcileSoon();
+
+    /// <summary>Withdraws all commands that a silent node has relayed. Each would hold up an element in turn.</summary>
+    private void WithdrawAllOf(SendQueue connection)
+    {
+        foreach (RequestStream stream in _streams.Values.Where(stream => stream.Output == connection))
+            Withdraw(stream);
+    }
 
     private void Answer(RequestStream stream, ClientRequest request)
     {

@@ -1,5 +1,16 @@
 namespace Redis.Server.Frontend;
 
+/// <summary>Whether a blocked client can still receive its reply.</summary>
+internal enum ClientPresence : byte
+{
+    Present,
+
+    /// <summary>It is not known yet.</summary>
+    Pending,
+
+    Gone,
+}
+
 /// <summary>
 /// The client whose requests a <see cref="RequestStream"/> queues. It is either connected to this node, or connected to
 /// another node that relays its requests (a relayed session). Called on the apply thread.
@@ -32,6 +43,9 @@ internal interface IRequester : IDenialObserver
 
     /// <summary>Runs a local command that was queued by MULTI.</summary>
     void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);
+
+    /// <summary>Asks the node that relays a blocked command whether its client still waits.</summary>
+    ClientPresence Probe(EntryPosition waiter) => ClientPresence.Present;
 
     /// <summary>Whether the output limit allows a reply of this length.</summary>
     bool MayReceive(long bytes);

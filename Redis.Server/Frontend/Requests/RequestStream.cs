@@ -123,6 +123,12 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// </summary>
     public (long Number, UnblockReason Reason) RequestedUnblock { get; set; }
 
+    /// <summary>
+    /// Whether this node ends the client's blocking commands, so that they are sent again elsewhere. That happens when
+    /// the node stops, or when the node that relays them is silent.
+    /// </summary>
+    public bool IsWithdrawn { get; set; }
+
     /// <summary>Whether <see cref="Responder"/> will flush the output at the end of its batch.</summary>
     public bool IsFlushPending { get; set; }
 
@@ -157,6 +163,9 @@ internal sealed class RequestStream(IRequester client, SendQueue output) : Engin
     /// Backpressure: whether the next request must wait until the client has read its earlier replies.
     /// </summary>
     public bool IsBackedUp { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
+    /// <summary>Whether a network thread is working on requests that <see cref="InFlight"/> lacks so far.</summary>
+    public bool IsSubmitting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Completing this ends the client's WAIT command early; null if the client is not in WAIT.</summary>
     public TaskCompletionSource<UnblockReason>? Wait { get; set; }

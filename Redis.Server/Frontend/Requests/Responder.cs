@@ -148,6 +148,12 @@ internal sealed class Responder
     /// <summary>Queues the reply to the request at the head of a stream, and frees its slot.</summary>
     public void Finish(RequestStream stream, ClientRequest request, RespWriter reply)
     {
+        if (stream.IsWithdrawn && (request.MayBlock || request.State == RequestState.Blocked)
+            && reply.Head.SequenceEqual(stream.NullReply))
+        {
+            ReplaceWithdrawnReply(stream, reply);
+        }
+
         // A reply that grew too long was dropped. Disconnect the client.
         if (reply.IsDropped)
             stream.Client.CutOff(reply.IsOutOfMemory);
@@ -233,6 +239,19 @@ internal sealed class Responder
         }
 
         _unflushed.Clear();
+    }
+
+    /// <summary>
+    /// A withdrawn command must not seem to have timed out. Its client sees the connection end, as when Redis stops. A
+    /// node that has relayed it gets a refusal, and sends it again.
+    /// </summary>
+    private static void ReplaceWithdrawnReply(RequestStream stream, RespWriter reply)
+    {
+        reply.Clear();
+        if (stream.Client.IsProxied)
+            reply.Raw(Admission.NoLeader);
+        else
+            stream.ReplyMode = ReplyMode.Off; // a later reply would be taken for this one
     }
 
     /// <summary>Answers the request at the head; false if it has to wait.</summary>

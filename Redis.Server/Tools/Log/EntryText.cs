@@ -49,7 +49,7 @@ internal sealed class EntryText(string command, byte[] text)
     private static string KindOf(byte kind) => kind switch
     {
         EntryPayload.Tick => "(clock tick)",
-        EntryPayload.Unblock or EntryPayload.SessionEnded => "(blocked clients)",
+        EntryPayload.Unblock or EntryPayload.Claim or EntryPayload.SessionEnded => "(blocked clients)",
         EntryPayload.Options or EntryPayload.GroupOptions => "(options)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
         EntryPayload.Subscribers => "(subscribers)",

@@ -33,6 +33,9 @@ internal static class StreamDelivery
             return true;
         }
 
+        if (read.IsNoAck && context.Waiting.Reserving is { } reservation)
+            reservation.Taken.Add(TakenElements.OfGroup(key, stream, group, consumer, read.MaxCount - count));
+
         do
         {
             group.RecordRead(stream, cursor.Id);

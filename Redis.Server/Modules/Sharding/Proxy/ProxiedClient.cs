@@ -8,6 +8,9 @@ internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
 
+    // The last probe: the waiter that it was sent for, when it times out, and whether it was answered.
+    private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
+
     /// <param name="session">The session id.</param>
     /// <param name="node">The address of the client's node.</param>
     /// <param name="output">The connection to the client's node.</param>
@@ -41,6 +44,30 @@ internal sealed class ProxiedClient : IRequester
 
     public void Respond(RespWriter reply) =>
         ProxyCodec.WriteReply(Requests.Output, _session, Requests.LastAnswered + 1, reply);
+
+    public ClientPresence Probe(EntryPosition waiter)
+    {
+        if (!Requests.Head!.MayBlock)
+            return ClientPresence.Present; // a node before release 0.4.0 cannot be asked
+
+        if (_probe.Waiter != waiter)
+        {
+            long timeout = (long)Services.Options.Raft.ElectionTimeout.TotalMilliseconds;
+            _probe = (waiter, Platform.TickCount + timeout, false);
+            ProxyCodec.WriteProbe(Requests.Output, _session);
+            Requests.Output.Flush();
+        }
+
+        return _probe.IsAnswered ? ClientPresence.Present
+            : Platform.TickCount < _probe.Deadline ? ClientPresence.Pending : ClientPresence.Gone;
+    }
+
+    /// <summary>Called on the apply thread when the client's node has confirmed that the client waits.</summary>
+    public void OnProbeAnswered()
+    {
+        _probe.IsAnswered = true;
+        Services.Host.ApplyLoop.Blocked.Reconciler?.ClaimSoon();
+    }
 
     public bool MayReceive(long bytes) =>
         Requests.Output.QueuedBytes + bytes <= Services.Options.OutputBufferLimits.Normal.EffectiveHardLimit;

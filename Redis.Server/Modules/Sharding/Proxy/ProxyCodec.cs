@@ -23,6 +23,9 @@ internal enum ProxyNote : byte
     /// see an unknown session and ignore the frame. The real session id and the login follow.
     /// </summary>
     Login = 4,
+
+    /// <summary>The reply to <see cref="ProxyFrame.Probe"/> if the client still waits.</summary>
+    Waiting = 5,
 }
 
 /// <summary>How the leader must treat a request; a read has no flags. The bits are part of the wire format.</summary>
@@ -42,6 +45,9 @@ internal enum ProxyTraits : byte
 
     /// <summary>WAIT or WAITAOF, from a follower of release 0.2.0.</summary>
     AsksLeader = 8,
+
+    /// <summary>A blocking command whose sender answers <see cref="ProxyFrame.Probe"/>.</summary>
+    MayBlock = 16,
 }
 
 /// <summary>The kinds of frame on a proxy connection. The values are part of the wire format.</summary>
@@ -50,6 +56,9 @@ internal enum ProxyFrame : byte
     Requests = 10,
     Reply = 11,
     Note = 12,
+
+    /// <summary>Asks whether a session's client still waits, before its reservation is claimed.</summary>
+    Probe = 18,
 }
 
 internal readonly record struct ProxiedRequest(ProxyTraits Traits, ReadOnlyMemory<byte> Bytes);
@@ -133,6 +142,11 @@ internal static class ProxyCodec
         HeaderSize + 8 + 1,
         (session, note),
         static (span, in n) => Begin(span, ProxyFrame.Note, span.Length).Put(n.session).Put((byte)n.note).End());
+
+    public static void WriteProbe(SendQueue queue, long session) => queue.Append(
+        HeaderSize + 8, session, static (span, in id) => Begin(span, ProxyFrame.Probe, span.Length).Put(id).End());
+
+    public static long ReadProbe(ReadOnlyMemory<byte> frame) => new PayloadReader(frame.Span, HeaderSize).Long();
 
     public static void WriteLogin(SendQueue queue, long session, RemoteLogin login)
     {

@@ -68,7 +68,12 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
             client = new ProxiedClient(
                 session, $"{transport.Remote}", _output, services, retries: _crossGroup is not null);
             _clients.Add(session, client);
+            services.Drain.AddRelayed(client.Requests);
         }
+
+        client.Requests.IsSubmitting = true;
+        if (services.Drain.IsActive && client.Requests.StopsAtRefusal)
+            client.Requests.Refusal ??= Admission.NoLeader; // the sender tries another node
 
         client.Identify(user, version);
         client.Requests.UserHeader = _userHeaders.ForForwardedRequest(user);
@@ -82,6 +87,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         }
 
         services.Host.Consensus.Submit(client.Requests);
+        client.Requests.IsSubmitting = false;
     }
 
     /// <summary>Checks a login at once, so that the client stays logged in if passwords change later.</summary>
@@ -132,7 +138,9 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
         if (_crossGroup?.TryAdmit(ref payload) == false)
             (kind, payload) = (RequestKind.Reply, Gate.OutOfMemory);
 
-        stream.Stage(kind, null, payload).Watches = execWatches;
+        ClientRequest staged = stream.Stage(kind, null, payload);
+        staged.Watches = execWatches;
+        staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
     }
 
     private void OnNote(long session, ProxyNote note)
@@ -147,6 +155,9 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
                 _unverifiedLogins.Remove(session);
                 End(client.Requests);
                 break;
+            case ProxyNote.Waiting:
+                services.Host.ApplyLoop.Post(client.OnProbeAnswered);
+                break;
             case ProxyNote.TimeOut or ProxyNote.Unblock:
                 UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
                 services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unblock(client.Requests, reason));
@@ -159,6 +170,7 @@ internal sealed class ProxyInlet(Transport transport, int from, ClientServices s
     private void End(RequestStream stream)
     {
         stream.HasInputEnded = true;
+        services.Drain.RemoveRelayed(stream);
         Unwatch(stream);
         services.Host.ApplyLoop.Post(() => services.Host.ApplyLoop.Unblock(stream, UnblockReason.Disconnected));
     }

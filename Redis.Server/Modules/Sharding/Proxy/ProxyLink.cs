@@ -82,7 +82,7 @@ internal sealed class ProxyLink : IPeerReceiver
                     continue;
                 }
 
-                ProxyTraits traits = candidate.Traits |
+                ProxyTraits traits = candidate.Traits | (candidate.MayWait ? ProxyTraits.MayBlock : ProxyTraits.None) |
                     (candidate.Watching is { } watching ? session.Watch(watching) : ProxyTraits.None);
                 session.AddCall(candidate.StreamNumber, candidate.MayWait);
                 _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
@@ -169,6 +169,12 @@ internal sealed class ProxyLink : IPeerReceiver
     void IPeerReceiver.Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         ProxyFrame kind = ProxyCodec.KindOf(frame);
+        if (kind == ProxyFrame.Probe)
+        {
+            AnswerProbe(ProxyCodec.ReadProbe(frame));
+            return;
+        }
+
         if (kind != ProxyFrame.Reply)
             throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
 
@@ -203,6 +209,18 @@ internal sealed class ProxyLink : IPeerReceiver
         _owner.OnEnded(this);
         _output.Close();
         _applyLoop.Signal();
+    }
+
+    /// <summary>A client that has left needs no answer, because the end of its session is reported.</summary>
+    private void AnswerProbe(long id)
+    {
+        lock (_lock)
+        {
+            if (_byId.TryGetValue(id, out ProxySession? session) && !session.Stream.IsGone)
+                ProxyCodec.WriteNote(_output, id, ProxyNote.Waiting);
+        }
+
+        _output.Flush();
     }
 
     private ProxySession SessionOf(RequestStream stream)

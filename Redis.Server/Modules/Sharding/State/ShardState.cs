@@ -389,6 +389,9 @@ internal sealed class ShardState : ISnapshotPart
             _context.Invalidations.InvalidateAll();
 
         RedirectBlockedClients();
+
+        // Reserved elements cannot be put back later, when the target group may have their key.
+        _context.Waiting.ReleaseWhere(waiter => next.PlaceOf(KeySlot.Of(waiter.Keys[0])) == SlotPlace.Migrating);
         _context.Channels.EndShardChannels(channel => next.PlaceOf(KeySlot.Of(channel)) == SlotPlace.Elsewhere);
 
         bool Departs(int slot) => (before?.PlaceOf(slot) ?? SlotPlace.Here, next.PlaceOf(slot))

@@ -59,6 +59,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private ShardTable Table => state.Table!;
 
+    public bool IsMigrating(ReadOnlySpan<byte> key) => Table.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating;
+
     public void BeginRequest()
     {
         LastRefusal = [];

@@ -1,0 +1,92 @@
+using System.Text;
+using Redis.Server.Engine;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// Every element that was pushed to a job queue is delivered once, is still queued, or was in transit at a failure.
+/// Create the checker before the log is replayed, and call it afterwards.
+/// </summary>
+internal sealed class JobChecker : IKeyspaceObserver
+{
+    public const string QueuePrefix = "jobs:";
+
+    /// <summary>How long a failure may have effects after it was healed.</summary>
+    public static readonly TimeSpan RecoveryTime = GeneratedRun.ResponseTimeout;
+
+    private readonly RunHistory _history;
+    private readonly OracleEngine _engine;
+    private long _lastFlush;
+
+    public JobChecker(RunHistory history, OracleEngine engine)
+    {
+        (_history, _engine) = (history, engine);
+        engine.Context.Databases.AddObserver(this);
+    }
+
+    public void Check()
+    {
+        if (_engine.Context.Databases.Blocked.Reservations.Count > 0)
+            throw new SimulationException("lost job", "elements are still reserved after all clients have left");
+
+        Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop")];
+        foreach (Operation push in _history.Operations)
+        {
+            if (push is { Name: "rpush", Request.Args: [_, var key, var job], Outcomes: [{ Reply: [(byte)':', ..] }] }
+                && Encoding.Latin1.GetString(key).StartsWith(QueuePrefix, StringComparison.Ordinal))
+            {
+                Check(push, key, job, pops);
+            }
+        }
+    }
+
+    void IKeyspaceObserver.OnFlushed() => _lastFlush = _engine.Last.Index;
+
+    void IKeyspaceObserver.OnModified(ReadOnlySpan<byte> key)
+    {
+    }
+
+    void IKeyspaceObserver.OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+    }
+
+    private static bool Contains(byte[]? reply, byte[] job) => reply.AsSpan().IndexOf(job) >= 0;
+
+    private void Check(Operation push, byte[] key, byte[] job, Operation[] pops)
+    {
+        Operation[] takers = [.. pops.Where(pop => pop.Outcomes.Exists(outcome => Contains(outcome.Reply, job)))];
+        int copies = takers.Length + CountQueued(key, job);
+        if (copies > 1 || (copies == 0 && _lastFlush < push.Outcomes[0].Index))
+            throw new SimulationException("lost job", $"{push} is queued or taken {copies} times");
+
+        if (takers is [var taker] && !Contains(taker.Reply?.Raw, job) && !WasInTransit(taker, push))
+            throw new SimulationException("lost job", $"{push} was taken for {taker}");
+    }
+
+    private int CountQueued(byte[] key, byte[] job)
+    {
+        int count = 0;
+        foreach (Keyspace keyspace in _engine.Context.Databases.Used)
+        {
+            QuickListCursor at = (keyspace.Peek(key).Object as QuickList)?.At(ListEnd.Head) ?? default;
+            for (; at.IsValid; at = at.Next())
+                count += at.Element.EqualsText(job) ? 1 : 0;
+        }
+
+        return count;
+    }
+
+    private bool WasInTransit(Operation pop, Operation push)
+    {
+        // A command that has blocked takes nothing that is pushed after its node has died, or has seen it leave.
+        ClientHistory worker = pop.Client;
+        bool wasGone = worker.Connection.Socket!.Peer.EndReadAt < push.Sent.Time || _history.Crashes.Exists(
+            crash => crash.Node == worker.Node && crash.At > pop.Sent.Time && crash.At <= push.Sent.Time);
+        if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index)
+            return false;
+
+        TimeSpan? end = pop.Reply is null ? worker.ClosedAt : pop.Answered.Time;
+        return (worker.HasLeft && pop.Reply is null)
+            || _history.Failures.Exists(failure => failure.From <= end && failure.To >= pop.Sent.Time - RecoveryTime);
+    }
+}

@@ -1,0 +1,43 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The log entry with which a node claims each <see cref="Reservation"/> whose client still waits, and releases the
+/// others. Layout: kind (1 byte), the term in which the node saw its clients (8), and for each reservation the term and
+/// index of its waiter (16) and whether it is claimed (1).
+/// </summary>
+internal static class ClaimPayload
+{
+    private const int HeaderSize = 1 + sizeof(long);
+    private const int ItemSize = (2 * sizeof(long)) + 1;
+
+    public static byte[] Build(long term, List<(EntryPosition Waiter, bool IsClaimed)> items)
+    {
+        byte[] payload = new byte[HeaderSize + (items.Count * ItemSize)];
+        PayloadWriter writer = new PayloadWriter(payload).Put(EntryPayload.Claim).Put(term);
+        foreach ((EntryPosition waiter, bool isClaimed) in items)
+            writer = writer.Put(waiter).Put(isClaimed ? (byte)1 : (byte)0);
+
+        return payload;
+    }
+
+    /// <summary>
+    /// Applies the entry. A claim that has waited for an election is ignored, because its client may have left
+    /// meanwhile. The node then decides again.
+    /// </summary>
+    public static void Apply(ReadOnlySpan<byte> payload, CommandContext context)
+    {
+        PayloadReader reader = new(payload, 1);
+        bool isCurrent = reader.Long() == context.Entry.Term;
+        while (!reader.IsAtEnd)
+        {
+            (EntryPosition waiter, bool isClaimed) = (reader.Position(), reader.Byte() != 0);
+            if (context.Databases.Blocked.Reservations.Find(waiter) is not { } reservation)
+                continue;
+
+            if (!isClaimed)
+                context.Waiting.Release(reservation);
+            else if (isCurrent)
+                context.Waiting.Claim(reservation);
+        }
+    }
+}

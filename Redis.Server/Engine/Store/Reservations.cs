@@ -1,0 +1,76 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// What a waiter has taken from its keys, but its client has not been sent yet. The client's node claims the
+/// reservation with a log entry, and replies when that entry is applied. If the client or the node is gone, the
+/// elements are put back.
+/// </summary>
+internal sealed class Reservation(BlockedClient waiter)
+{
+    public BlockedClient Waiter => waiter;
+
+    /// <summary>What to put back: one item for a pop, and one for each stream that XREADGROUP NOACK has read.</summary>
+    public List<TakenElements> Taken { get; } = new(1);
+
+    /// <summary>The reply that the claim stores under the waiter's token; empty if there is none.</summary>
+    public byte[] TokenReply { get; set; } = [];
+
+    /// <summary>Orders the reservations by age. Only that order is replicated state.</summary>
+    public long Sequence { get; set; }
+}
+
+/// <summary>The reservations of all nodes' clients, by the ids of their waiters. They are replicated state.</summary>
+internal sealed class Reservations
+{
+    private readonly Dictionary<EntryPosition, Reservation> _byWaiter = [];
+    private readonly Dictionary<ulong, Reservation> _byToken = [];
+    private long _sequence;
+
+    public int Count => _byWaiter.Count;
+
+    /// <summary>A copy in the order that restores the lists when the elements are put back.</summary>
+    public Reservation[] NewestFirst() =>
+        Count == 0 ? [] : [.. _byWaiter.Values.OrderByDescending(static reservation => reservation.Sequence)];
+
+    public Reservation? Find(EntryPosition waiter) => _byWaiter.GetValueOrDefault(waiter);
+
+    /// <summary>The reservation of the request with this idempotency token, or null.</summary>
+    public Reservation? Find(ReadOnlySpan<byte> token) =>
+        _byToken.Count > 0 && _byToken.TryGetValue(SipHash.Hash(token), out Reservation? reservation)
+            && token.SequenceEqual(reservation.Waiter.Once!.Token) ? reservation : null;
+
+    /// <summary>Whether no later reservation belongs to a client of the same node.</summary>
+    public bool IsNewestOfItsNode(Reservation reservation) => !_byWaiter.Values.Any(
+        other => other.Sequence > reservation.Sequence && other.Waiter.Node == reservation.Waiter.Node);
+
+    public void Add(Reservation reservation)
+    {
+        reservation.Sequence = ++_sequence;
+        _byWaiter.Add(reservation.Waiter.Id, reservation);
+        if (reservation.Waiter.Once is { } once)
+            _byToken[SipHash.Hash(once.Token)] = reservation;
+    }
+
+    public void Remove(Reservation reservation)
+    {
+        _byWaiter.Remove(reservation.Waiter.Id);
+        if (reservation.Waiter.Once is { } once)
+            _byToken.Remove(SipHash.Hash(once.Token));
+    }
+
+    public void Clear()
+    {
+        _byWaiter.Clear();
+        _byToken.Clear();
+    }
+
+    /// <summary>Nothing is put back into a flushed database. The reservations can still be claimed.</summary>
+    public void OnFlushing(int database)
+    {
+        foreach (Reservation reservation in _byWaiter.Values)
+        {
+            if (reservation.Waiter.Database == database)
+                reservation.Taken.Clear();
+        }
+    }
+}

@@ -1,0 +1,132 @@
+using System.Collections.Concurrent;
+using Raft.Storage;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// Finishes the requests in flight before this node goes away. The other nodes apply whatever it has proposed, so a pop
+/// whose reply is never sent would lose its element. New requests are held back as by CLIENT PAUSE. Thread-safe.
+/// </summary>
+internal sealed class ClientDrain(ClientRegistry clients, ClientPause pause, IServerHost host)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
+
+    // The clients of other groups' nodes, with numbers that keep their order reproducible.
+    private readonly ConcurrentDictionary<RequestStream, long> _relayed = [];
+    private long _relayedCount;
+    private long _activeUntil;
+    private volatile bool _isStopping;
+
+    /// <summary>Whether the node accepts no new writes.</summary>
+    public bool IsActive => _isStopping || Platform.TickCount < Volatile.Read(ref _activeUntil);
+
+    private IEnumerable<RequestStream> Streams =>
+        clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
+            .Concat(_relayed.ToArray().OrderBy(static pair => pair.Value).Select(static pair => pair.Key));
+
+    public void AddRelayed(RequestStream stream) => _relayed[stream] = Interlocked.Increment(ref _relayedCount);
+
+    public void RemoveRelayed(RequestStream stream) => _relayed.TryRemove(stream, out _);
+
+    /// <summary>
+    /// Holds back all new requests for good, withdraws the blocked commands, and waits until all replies are sent.
+    /// Returns false if <paramref name="mayWait"/> ended the wait.
+    /// </summary>
+    public Task<bool> StopAsync(Func<bool> mayWait)
+    {
+        _isStopping = true;
+        return PollAsync(mayWait, () =>
+        {
+            Hold(PauseKind.All, int.MaxValue); // each time, because a CLIENT UNPAUSE may have been in flight
+
+            // A connection pool notices a closed connection before it uses it, whereas a held request fails. New
+            // connections stay open, because they may be health checks or come from other nodes.
+            foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
+            {
+                if (client is { IsPaused: false, Session.PeerUser: null, Requests.IsSubmitting: false }
+                    && client.Requests.LastPublished > 0)
+                {
+                    client.ApplySide.CloseWhenIdle();
+                }
+            }
+
+            foreach (RequestStream stream in Streams.Where(static stream => stream.InFlight > 0))
+            {
+                host.ApplyLoop.Blocked.Withdraw(stream);
+                if (stream.Head is { State: RequestState.Relayed, MayBlock: true })
+                    host.Router?.Unblock(stream, UnblockReason.TimedOut);
+            }
+
+            // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
+            return Streams.All(static stream => stream.Output.IsClosed || (!stream.IsSubmitting
+                    && stream.Head is null or { State: RequestState.Deferred }
+                    && (!stream.Client.IsProxied || stream.Output.QueuedBytes == 0)))
+                && clients.InAnyOrder.All(static client =>
+                    !GetsOnlyReplies(client) || client.Output.IsClosed || client.Output.QueuedBytes == 0);
+        });
+    }
+
+    /// <summary>
+    /// Holds back writes and claims for a while, and waits until those in flight are answered. A node needs this
+    /// before its removal is proposed, because it then receives no more entries. If it stays, it continues by itself.
+    /// </summary>
+    public Task<bool> PauseAsync(TimeSpan duration)
+    {
+        long until = Platform.TickCount + (long)duration.TotalMilliseconds;
+        Volatile.Write(ref _activeUntil, until);
+        Hold(PauseKind.Write, (long)duration.TotalMilliseconds);
+        return PollAsync(() => Platform.TickCount < until, () =>
+        {
+            host.ApplyLoop.Blocked.ClaimsResumeAt = until;
+            return host.ApplyLoop.Blocked.Reconciler is not { IsClaiming: true } && !Streams.Any(static stream =>
+                stream.IsSubmitting || stream.Head is { State: RequestState.Proposed } || stream.HasLaterWrite());
+        });
+    }
+
+    /// <summary>Ends the connections that expect nothing more, so that their clients turn to another node.</summary>
+    public void CloseIdle(bool onlyHeldBack)
+    {
+        foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
+        {
+            if (client.Requests.InFlight == 0 && (client.IsPaused || !onlyHeldBack))
+                client.ApplySide.CloseAfterPending();
+        }
+    }
+
+    private static bool GetsOnlyReplies(ClientConnection client) =>
+        !client.IsReplica && !client.ApplySide.ReceivesPushes;
+
+    private void Hold(PauseKind kind, long milliseconds)
+    {
+        pause.Begin(kind, milliseconds);
+
+        // From here on, a network thread either sees the pause or is seen as submitting. This barrier spares the
+        // network threads one for each batch.
+        Interlocked.MemoryBarrierProcessWide();
+    }
+
+    /// <summary>Repeats a check on the apply thread until it holds. That thread may be stuck in a script.</summary>
+    private async Task<bool> PollAsync(Func<bool> mayWait, Func<bool> check)
+    {
+        Task<bool> attempt = Post(check);
+        while (!attempt.IsCompleted || !await attempt.ConfigureAwait(false))
+        {
+            if (!mayWait())
+                return false;
+
+            bool hasFailed = attempt.IsCompleted;
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+            if (hasFailed)
+                attempt = Post(check);
+        }
+
+        return true;
+    }
+
+    private Task<bool> Post(Func<bool> check)
+    {
+        TaskCompletionSource<bool> result = new(); // it is only polled, so it has no continuation
+        host.ApplyLoop.Post(() => result.SetResult(check()));
+        return result.Task;
+    }
+}

@@ -1,0 +1,70 @@
+using Microsoft.Extensions.Logging;
+using Raft.Storage;
+using Redis.Server.Engine.Scripting;
+
+namespace Redis.Server;
+
+/// <summary>
+/// The steps of a planned stop: answer the requests in flight, hand over leadership, and only then close. Together they
+/// take at most the given time.
+/// </summary>
+internal sealed class CleanStop(
+    RaftHost host, Listener listener, ClientDrain drain, ScriptMonitor scripts, RaftSection options, ILogger logger)
+{
+    // The time that the last replies get to leave this machine, and for which the log must have been idle.
+    private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan MaxLinger = TimeSpan.FromMilliseconds(300);
+
+    /// <summary>Whether it is worth waiting for entries to be applied.</summary>
+    private bool CanCommit => !host.Ended.IsCompleted && scripts.BusyError is null && host.Consensus.Read(
+        (server, _) => server.Configuration.Members.Where(static member => member.IsVoter)
+            .Sum(member => member.Id == server.NodeId || host.Mesh.IsConnected(member.Id) ? 1 : -1) > 0
+            || (server.Leader != 0 && server.Leader != server.NodeId && host.Mesh.IsConnected(server.Leader)),
+        false);
+
+    private long LastIndex => host.Consensus.Read(static (server, _) => server.Cursors.Last, 0L);
+
+    public async Task RunAsync(TimeSpan limit)
+    {
+        long began = Platform.TickCount;
+        TimeSpan Elapsed() => TimeSpan.FromMilliseconds(Platform.TickCount - began);
+
+        // Requests finish fastest under the present leader, but a slow client must not hold up the transfer. A removed
+        // node commits nothing, and uses this time for the requests that it has relayed to other groups.
+        bool isDrained = await drain.StopAsync(() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout
+            && (CanCommit || (host.Ended.IsCompleted && host.Router?.Topology is not null))).ConfigureAwait(false);
+
+        // The port stays open so long, because a load balancer may cut all connections when its check fails.
+        if (isDrained)
+            listener.Dispose();
+
+        await host.Membership.ResignAsync(limit > Elapsed() ? limit - Elapsed() : TimeSpan.Zero).ConfigureAwait(false);
+        if (limit == TimeSpan.Zero)
+            return;
+
+        isDrained = await drain.StopAsync(() =>
+        {
+            if (Elapsed() > options.ElectionTimeout)
+                drain.CloseIdle(onlyHeldBack: true); // they need not wait for the slow ones
+
+            return Elapsed() < limit && CanCommit;
+        }).ConfigureAwait(false);
+        if (!isDrained && Elapsed() >= limit)
+            logger.LogWarning("Some clients have not received all their replies within shutdown-timeout");
+
+        // A request that reaches a closed socket resets the connection, which discards replies that are under way.
+        long last = LastIndex;
+        await Platform.Delay(QuietTime).ConfigureAwait(false);
+        listener.Dispose();
+        drain.CloseIdle(onlyHeldBack: false);
+
+        // Nodes that are being stopped at the same time need this one for their last entries.
+        TimeSpan until = Elapsed() + MaxLinger;
+        while ((last != LastIndex || host.ApplyLoop.AppliedIndex < last) && CanCommit
+            && Elapsed() < until && Elapsed() < limit)
+        {
+            last = LastIndex;
+            await Platform.Delay(QuietTime).ConfigureAwait(false);
+        }
+    }
+}
