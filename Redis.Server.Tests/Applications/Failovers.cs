@@ -27,14 +27,18 @@ internal abstract class Failovers(int kills, params string[] options)
     /// <summary>Whether the node behind the load balancer is never the one that is killed.</summary>
     protected virtual bool SparesClientNode => false;
 
+    /// <summary>Whether the nodes are stopped cleanly in turn, behind a round-robin HAProxy, and not killed.</summary>
+    protected virtual bool IsRollingRestart => false;
+
     [OneTimeSetUp]
     public async Task RunAsync()
     {
         using TestCluster cluster = await TestCluster.FormAsync(3, options);
         using Relay balancer = new(long.MaxValue) { Target = (await cluster.FollowerAsync()).Port };
         balancer.Begin();
+        using HaProxy? haProxy = IsRollingRestart ? await HaProxy.StartAsync(cluster, "roundrobin") : null;
         foreach ((string name, Starter start) in Applications.Where(one => IsChosen(one.Key)))
-            _courses[name] = BeginAsync(() => start([.. cluster.Nodes], balancer.Port));
+            _courses[name] = BeginAsync(() => start([.. cluster.Nodes], haProxy?.Port ?? balancer.Port));
         Course[] courses = await Task.WhenAll(_courses.Values);
         try
         {
@@ -47,17 +51,22 @@ internal abstract class Failovers(int kills, params string[] options)
                     leader = await cluster.LeaderAsync();
                 }
 
-                leader.Process.Kill();
-                if (balancer.Target == leader.Port)
+                TestNode victim = IsRollingRestart ? cluster.Nodes[i % cluster.Nodes.Count] : leader;
+                if (IsRollingRestart)
+                    Assert.That(await victim.TerminateAsync(), Is.Zero);
+                else
+                    victim.Process.Kill();
+                if (balancer.Target == victim.Port)
                     balancer.Target = cluster.Running.First().Port;
                 await cluster.LeaderAsync();
                 await Task.WhenAll(courses.Select(course => course.GoOnAsync())); // its machine may have died with it
-                leader.Start();
-                await leader.ReadyAsync();
+                victim.Start();
+                await victim.ReadyAsync();
                 await cluster.SettledAsync();
             }
 
             await Task.WhenAll(courses.Select(course => course.EndAsync()));
+            await InspectAsync(cluster);
             if (courses.Any(course => course.Failure is not null))
                 cluster.Report();
         }
@@ -68,6 +77,9 @@ internal abstract class Failovers(int kills, params string[] options)
         }
     }
 
+    /// <summary>Called when the applications have finished their work.</summary>
+    protected virtual Task InspectAsync(TestCluster cluster) => Task.CompletedTask;
+
     /// <summary>Starts a script that is given the load balancer's port.</summary>
     protected static Starter Script(string interpreter, string script, params string[] arguments) => (_, port) =>
         ApplicationScript.StartAsync($"{script} {string.Concat(arguments)}", interpreter, script,
@@ -75,7 +87,8 @@ internal abstract class Failovers(int kills, params string[] options)
 
     /// <param name="name">The application's name.</param>
     /// <param name="mayLose">How many acknowledged items may be lost per killed leader.</param>
-    protected async Task CheckAsync(string name, int mayLose)
+    /// <param name="stillStored">How many items that are not done are still in the cluster.</param>
+    protected async Task CheckAsync(string name, int mayLose, int stillStored = 0)
     {
         if (!IsChosen(name))
             Assert.Ignore("Others were chosen.");
@@ -87,7 +100,8 @@ internal abstract class Failovers(int kills, params string[] options)
         Assert.That(course.Gaps, Has.Count.EqualTo(_kills));
         if (SparesClientNode)
             Assert.That(course.Application!.Repeated, Is.Zero, "done twice");
-        Assert.That(course.Lost, Is.LessThanOrEqualTo((long)mayLose * _kills), "acknowledged, and never done");
+        Assert.That(course.Lost - stillStored, Is.LessThanOrEqualTo((long)mayLose * _kills),
+            "acknowledged, and never done");
         double[] gaps = [.. course.Gaps.Order().Select(gap => gap.TotalSeconds)];
         TestContext.Out.WriteLine(
             $"{name}: nothing done for {gaps[gaps.Length / 2]:0.0} s, at most {gaps[^1]:0.0} s; {course.Lost} lost; "

@@ -1,4 +1,4 @@
-"""Celery with a worker. Argument: the port of a node."""
+"""Celery with a worker. Arguments: optionally no-ack-emulation, and the port of a node."""
 import sys
 
 from lines import done, missing, serve
@@ -9,8 +9,9 @@ try:
 except ImportError:
     missing("Celery")
 
-app = Celery("walk", broker=f"redis://127.0.0.1:{sys.argv[1]}/0")
+app = Celery("walk", broker=f"redis://127.0.0.1:{sys.argv[-1]}/0")
 app.conf.update(worker_redirect_stdouts=False, task_ignore_result=True)
+app.conf.broker_transport_options = {"ack_emulation": "no-ack-emulation" not in sys.argv}
 
 
 @app.task(name="walk")

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
@@ -15,42 +14,27 @@ internal sealed class BalancerTests
     [Test]
     public async Task Clients_StayConnectedThroughASlowCommand_AndALeadersDeath()
     {
-        if (InstalledProgram.Find(Name) is null)
-            Assert.Ignore($"{Name} is not installed.");
         using TestCluster cluster = await TestCluster.FormAsync(3);
-        int port = LoopbackPorts.Next();
-        string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", $"{Name}.cfg"));
-        for (int i = 1; i <= 3; i++)
-            text = text.Replace($"10.0.0.{i}:6379", cluster.Nodes[i - 1].Address, StringComparison.Ordinal);
-        string file = Path.Combine(cluster.Root, $"{Name}.cfg");
-        await File.WriteAllTextAsync(file, text.Replace("bind :6379", $"bind 127.0.0.1:{port}",
-            StringComparison.Ordinal));
-        using Process balancer = Process.Start(Name, ["-db", "-q", "-f", file]);
-        try
-        {
-            // HAProxy initially sends connections to all nodes, round-robin.
-            await Eventually.TrueAsync("all nodes to be ready", async () =>
-                await WritesAsync(port) && await WritesAsync(port) && await WritesAsync(port));
-            using TestClient waiting = await TestClient.ConnectAsync(port);
-            await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "queue", "0")));
-            using TestClient slow = await TestClient.ConnectAsync(port);
-            Assert.That(await slow.AskAsync("RAFT.DEBUG", "EXEC", "DEBUG", "SLEEP", "1.5"), Is.EqualTo("+OK"));
-            Assert.That(await slow.AskAsync("RPUSH", "queue", "job"), Is.EqualTo(":1"));
-            Assert.That(ReplyText.Of(await waiting.ReadAsync()), Is.EqualTo("[$queue, $job]"));
+        using HaProxy balancer = await HaProxy.StartAsync(cluster);
+        int port = balancer.Port;
 
-            TestClient[] clients =
-                await Task.WhenAll(Enumerable.Range(0, 9).Select(_ => TestClient.ConnectAsync(port)));
-            (await cluster.LeaderAsync()).Process.Kill();
-            int lost = (await Task.WhenAll(clients.Select(TryAsync))).Count(isServed => !isServed);
-            Assert.That(lost, Is.LessThanOrEqualTo(4), "those of the node that died: a third");
-            await Eventually.TrueAsync("no client to be sent to the dead", async () =>
-                await WritesAsync(port) && await WritesAsync(port) && await WritesAsync(port));
-        }
-        finally
-        {
-            balancer.Kill();
-            await balancer.WaitForExitAsync();
-        }
+        // HAProxy initially sends connections to all nodes, round-robin.
+        await Eventually.TrueAsync("all nodes to be ready", async () =>
+            await WritesAsync(port) && await WritesAsync(port) && await WritesAsync(port));
+        using TestClient waiting = await TestClient.ConnectAsync(port);
+        await waiting.SendAsync(TestClient.Encode(new Request("BLPOP", "queue", "0")));
+        using TestClient slow = await TestClient.ConnectAsync(port);
+        Assert.That(await slow.AskAsync("RAFT.DEBUG", "EXEC", "DEBUG", "SLEEP", "1.5"), Is.EqualTo("+OK"));
+        Assert.That(await slow.AskAsync("RPUSH", "queue", "job"), Is.EqualTo(":1"));
+        Assert.That(ReplyText.Of(await waiting.ReadAsync()), Is.EqualTo("[$queue, $job]"));
+
+        TestClient[] clients =
+            await Task.WhenAll(Enumerable.Range(0, 9).Select(_ => TestClient.ConnectAsync(port)));
+        (await cluster.LeaderAsync()).Process.Kill();
+        int lost = (await Task.WhenAll(clients.Select(TryAsync))).Count(isServed => !isServed);
+        Assert.That(lost, Is.LessThanOrEqualTo(4), "those of the node that died: a third");
+        await Eventually.TrueAsync("no client to be sent to the dead", async () =>
+            await WritesAsync(port) && await WritesAsync(port) && await WritesAsync(port));
     }
 
     [Category("Long")]
