@@ -13,6 +13,15 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class ReplicaFiles : IDisposable
 {
+    private const string WitnessName = "raft.witness";
+
+    // The files that a node makes besides its log, its snapshot and its lock.
+    private static readonly string[] FixedNames =
+    [
+        MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultJournal.FileName, ResultJournal.FileName + ".tmp",
+        StateDigests.MarkerFileName, WitnessName,
+    ];
+
     private readonly DataDirectory _directory;
     private readonly MetadataFile? _metadata;
 
@@ -107,7 +116,7 @@ public sealed class ReplicaFiles : IDisposable
         }
     }
 
-    private string WitnessMarker => System.IO.Path.Combine(Path, "raft.witness");
+    private string WitnessMarker => System.IO.Path.Combine(Path, WitnessName);
 
     /// <summary>The path of the data directory.</summary>
     public string Path => _directory.Path;
@@ -183,7 +192,7 @@ public sealed class ReplicaFiles : IDisposable
     /// <summary>The names of the metadata file, the snapshot and the log's segments.</summary>
     internal IEnumerable<string> DataFileNames() => _directory.Disk.List(Path).Where(name =>
         name == MetadataFile.FileName || name == System.IO.Path.GetFileName(Snapshots.Path)
-        || name.StartsWith(_logName, StringComparison.Ordinal));
+        || IsLog(name));
 
     /// <summary>Closes the files. The directory stays locked.</summary>
     public void Close()
@@ -199,7 +208,7 @@ public sealed class ReplicaFiles : IDisposable
 
     /// <summary>
     /// Closes the files and moves them into a subdirectory, so that the data directory looks like that of a node that
-    /// has never joined a cluster.
+    /// has never joined a cluster. The operator's files stay, even if their names begin like the node's.
     /// </summary>
     /// <returns>The path of the subdirectory.</returns>
     internal string Archive(string folder)
@@ -215,8 +224,8 @@ public sealed class ReplicaFiles : IDisposable
         // half-emptied directory. The lock file stays, because Windows cannot move it while it is held.
         string snapshotName = System.IO.Path.GetFileName(Snapshots.Path);
         IEnumerable<IGrouping<int, string>> stages = disk.List(Path)
-            .Where(name => name == snapshotName || name.StartsWith("raft.", StringComparison.Ordinal) || IsLog(name))
-            .Where(name => name != DataDirectory.LockName)
+            .Where(name => IsLog(name) || FixedNames.Contains(name) || name == snapshotName
+                || name == snapshotName + SnapshotStore.DisplacedSuffix)
             .GroupBy(name => name == MetadataFile.FileName ? 0 : name != snapshotName && IsLog(name) ? 2 : 1)
             .OrderBy(stage => stage.Key);
         foreach (IGrouping<int, string> stage in stages)
@@ -229,8 +238,6 @@ public sealed class ReplicaFiles : IDisposable
         }
 
         return target;
-
-        bool IsLog(string name) => name.StartsWith(_logName, StringComparison.Ordinal);
     }
 
     /// <summary>Closes the files and unlocks the directory.</summary>
@@ -239,6 +246,10 @@ public sealed class ReplicaFiles : IDisposable
         Close();
         _directory.Dispose();
     }
+
+    private bool IsLog(string name) => SegmentFile.TryParseName(_logName,
+        System.IO.Path.GetExtension(name) is SegmentFile.SpareSuffix or SegmentFile.UnfinishedSuffix
+            ? System.IO.Path.GetFileNameWithoutExtension(name) : name, out _);
 
     /// <summary>
     /// Reads the cluster id and node id from the header of a log segment. Term and vote are 0 in the result. Returns

@@ -29,7 +29,10 @@ internal sealed class RecoveryTests() : FreshCluster(1)
         Assert.That((await node.InfoAsync()).Field("raft_dbid"), Is.EqualTo(id));
         Assert.That(await node.TerminateAsync(), Is.Zero);
 
+        string operatorsFile = Path.Combine(node.Directory, "redisraft.db.conf");
+        await File.WriteAllTextAsync(operatorsFile, "");
         Assert.That(await RunAsync("recover\n", node.Directory), Is.EqualTo(ExitCode.Success));
+        Assert.That(operatorsFile, Does.Exist);
         Assert.That(Directory.GetFiles(Path.Combine(node.Directory, $"before-recovery-{id[..8]}"), "redisraft.db.*"),
             Is.Not.Empty);
         Assert.That(await RunAsync("recover\n", Directory.CreateTempSubdirectory("redis-raft").FullName),

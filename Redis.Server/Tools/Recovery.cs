@@ -200,7 +200,9 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     [
         .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name
             && (name == options.DbFileName || name == MetadataFile.FileName
-                || name == options.DbFileName + SnapshotStore.DisplacedSuffix
-                || name.StartsWith(options.Raft.LogFileName, StringComparison.Ordinal))),
+                || name == options.DbFileName + SnapshotStore.DisplacedSuffix)),
+        .. LogTool.SegmentsIn(directory)
+            .Where(name => Path.GetFileNameWithoutExtension(name) == options.Raft.LogFileName)
+            .Select(name => Path.Combine(directory, name)),
     ];
 }

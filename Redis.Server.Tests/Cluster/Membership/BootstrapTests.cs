@@ -111,6 +111,9 @@ internal sealed class BootstrapTests
         byte[] bytes = await File.ReadAllBytesAsync(snapshot);
         bytes[^1] ^= 1;
         await File.WriteAllBytesAsync(snapshot, bytes);
+        string[] operatorsFiles =
+            [Path.Combine(damaged.Directory, "raft.acl"), Path.Combine(damaged.Directory, "redisraft.db.conf")];
+        Array.ForEach(operatorsFiles, file => File.WriteAllText(file, ""));
 
         Start(damaged);
         Assert.That(await damaged.Process.ExitAsync(), Is.EqualTo(3), "alone, it keeps its files");
@@ -127,6 +130,7 @@ internal sealed class BootstrapTests
         Assert.That(await damaged.AskAsync("GET", "kept"), Is.EqualTo("$yes"));
         string archive = Directory.GetDirectories(damaged.Directory, "damaged-node-*").Single();
         Assert.That(await File.ReadAllBytesAsync(Path.Combine(archive, "dump.rdb")), Is.EqualTo(bytes));
+        Assert.That(operatorsFiles, Has.All.Exist);
     }
 
     [Test]
