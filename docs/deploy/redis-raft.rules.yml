@@ -137,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: "The log archive of {{ $labels.job }} has a gap, in which no moment can be restored"
-          action: "backup list shows the gap. Use a faster destination, or raise raft.log-max-file-size."
+          action: "backup list shows the gap. Check that all nodes share backup-to, and that it is fast and large enough."
 
       - alert: RedisRaftRestoreUnfinished
         expr: max by (job) (raft_restore_unfinished) > 0
@@ -149,7 +149,7 @@ groups:
           action: "status shows whether data still arrives. If not, run restore again, or keep the present data with RAFT.RESTORE ABORT."
 
       - alert: RedisRaftSnapshotOld
-        expr: raft_snapshot_age_seconds > 7 * 86400
+        expr: raft_snapshot_age_seconds > 7 * 86400 and on (instance) raft_snapshot_overdue > 0
         for: 1m
         labels:
           severity: warning

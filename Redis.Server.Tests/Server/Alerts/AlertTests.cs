@@ -44,6 +44,9 @@ internal sealed partial class AlertTests
         Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Does.StartWith("+OK"));
         await FiresAsync(three);
         File.SetLastWriteTimeUtc(Path.Combine(leader.Directory, "dump.rdb"), DateTime.UtcNow.AddDays(-8));
+        await FiresAsync(three); // no snapshot is due
+        Assert.That(await leader.AskAsync("CONFIG", "SET", "raft.snapshot-fail", "yes"), Is.EqualTo("+OK"));
+        Assert.That(await leader.AskAsync("RAFT.DEBUG", "COMPACT"), Does.StartWith("-"));
         await FiresAsync(three, "RedisRaftSnapshotOld");
         File.SetLastWriteTimeUtc(Path.Combine(leader.Directory, "dump.rdb"), DateTime.UtcNow);
 

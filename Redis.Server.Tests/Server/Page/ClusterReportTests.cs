@@ -114,12 +114,17 @@ internal sealed class ClusterReportTests
         {
             Scrape scrape = new();
             double shown = alert == "RedisRaftClockOff" ? scrape.Time + value : value;
-            scrape.Take("node1:6379", FormattableString.Invariant($"raft_snapshot_bytes {3 * Gigabyte}\nraft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\n{metric} {shown:R}"));
+            scrape.Take("node1:6379", FormattableString.Invariant($"raft_snapshot_overdue 1\nraft_snapshot_bytes {3 * Gigabyte}\nraft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\n{metric} {shown:R}"));
             Assert.That(Expression.Evaluate(rule, scrape), Has.Count.EqualTo(value == bad ? 1 : 0), "the rule");
             Assert.That(With(alert, value).Warnings.Select(warning => (warning.Alert, warning.Summary)),
                 Is.EqualTo(value == bad ? [(alert, summary)] : Array.Empty<(string, string)>()));
         }
     }
+
+    [Test]
+    public void AnOldSnapshot_IsNoWarningUnlessANewOneIsOverdue() => Assert.That(
+        Report(Member(1, Healthy with { SnapshotAge = 30 * 86400 })).Warnings.Select(warning => warning.Alert),
+        Does.Not.Contain("RedisRaftSnapshotOld"));
 
     [Test]
     public void TheLastBackup_IsTheLatestThatAnyMemberKnowsOf()
@@ -187,7 +192,7 @@ internal sealed class ClusterReportTests
         {
             "RedisRaftDiskFull" => Healthy with { Snapshot = 3 * Gigabyte, DiskFree = (long)value },
             "RedisRaftCertificateExpires" => Healthy with { Certificates = [new("tls-cert-file", value)] },
-            "RedisRaftSnapshotOld" => Healthy with { SnapshotAge = value },
+            "RedisRaftSnapshotOld" => Healthy with { SnapshotAge = value, IsSnapshotOverdue = true },
             "RedisRaftBackupOld" => Healthy with { BackupAge = value, BackupEvery = 86400 },
             "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
             "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },

@@ -130,7 +130,7 @@ internal static class AlertRules
     public static AlertRule ArchiveGap { get; } = Add(new("RedisRaftArchiveGap", Warning, For: "1m",
         "max by (job) (raft_archive_recent_gap) > 0",
         "The log archive of {{ $labels.job }} has a gap, in which no moment can be restored",
-        "backup list shows the gap. Use a faster destination, or raise raft.log-max-file-size."));
+        "backup list shows the gap. Check that all nodes share backup-to, and that it is fast and large enough."));
 
     public static AlertRule RestoreUnfinished { get; } = Add(new("RedisRaftRestoreUnfinished", Critical, For: "5m",
         "max by (job) (raft_restore_unfinished) > 0",
@@ -138,8 +138,9 @@ internal static class AlertRules
         "status shows whether data still arrives. "
             + "If not, run restore again, or keep the present data with RAFT.RESTORE ABORT."));
 
+    // Age alone is no fault: a quiet cluster needs no new snapshot.
     public static AlertRule SnapshotOld { get; } = Add(new("RedisRaftSnapshotOld", Warning, For: "1m",
-        $"raft_snapshot_age_seconds > {MaxSnapshotDays} * 86400",
+        $"raft_snapshot_age_seconds > {MaxSnapshotDays} * 86400 and on (instance) raft_snapshot_overdue > 0",
         "The newest snapshot of {{ $labels.instance }} is {{ $value | humanizeDuration }} old",
         "The log keeps growing until the next one. "
             + "Take a new one with RAFT.DEBUG COMPACT; the server log reports a failure."));

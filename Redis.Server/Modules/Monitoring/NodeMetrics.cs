@@ -33,6 +33,10 @@ internal static class NodeMetrics
             : (Platform.UnixMilliseconds - services.StartedAt) / 1000.0;
     }
 
+    public static bool IsSnapshotOverdue(ClientServices services) => services.Host.Snapshots.ConsecutiveFailures > 0
+        || (!services.Host.Snapshots.IsInProgress && services.Options.Raft.LogMaxFileSize is > 0 and var limit
+            && services.Host.Consensus.Read(static (_, log) => log.FileSize, 0L) > limit);
+
     private static void AddConsensus(ClientServices services, MetricRegistry metrics)
     {
         IConsensus consensus = services.Host.Consensus;
@@ -79,6 +83,8 @@ internal static class NodeMetrics
         metrics.Gauge("raft.snapshot.age.seconds",
             "Seconds since the latest snapshot was written, or since startup if there is none",
             () => SnapshotAge(services), "s");
+        metrics.Gauge("raft.snapshot.overdue", "1 if the last snapshot failed, or one is due and has not begun",
+            () => IsSnapshotOverdue(services) ? 1 : 0);
         metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => services.Host.Snapshots.TakenCount);
         metrics.Counter("raft.snapshots.received", "Snapshots received from a leader",
             () => services.Host.Snapshots.ReceivedCount);

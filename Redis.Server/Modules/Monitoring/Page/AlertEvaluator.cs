@@ -84,7 +84,7 @@ internal static class AlertEvaluator
                 ("value", Duration(certificate.SecondsLeft)));
         }
 
-        if (node.SnapshotAge > AlertRules.MaxSnapshotDays * Day)
+        if (node.IsSnapshotOverdue && node.SnapshotAge > AlertRules.MaxSnapshotDays * Day)
             yield return AlertRules.SnapshotOld.Fire(instance, ("value", Duration(node.SnapshotAge)));
 
         if (Math.Abs(clockAhead) > AlertRules.MaxClockSkewSeconds)

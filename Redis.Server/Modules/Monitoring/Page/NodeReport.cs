@@ -80,6 +80,9 @@ internal sealed record NodeReport
     /// <summary>Seconds since the latest snapshot.</summary>
     public required double SnapshotAge { get; init; }
 
+    /// <summary>Whether the last snapshot failed, or one is due and has not begun.</summary>
+    public bool IsSnapshotOverdue { get; init; }
+
     /// <summary>
     /// Seconds since the last backup. Before the first backup, it is the seconds since startup if backups are
     /// scheduled, and a negative number if they are not.
@@ -171,6 +174,7 @@ internal sealed record NodeReport
             Log = services.Host.Consensus.Read(static (_, log) => log.FileSize, 0L),
             Snapshot = services.Host.LatestSnapshot.Size,
             SnapshotAge = NodeMetrics.SnapshotAge(services),
+            IsSnapshotOverdue = NodeMetrics.IsSnapshotOverdue(services),
             BackupAge = metrics.Read("raft.backup.age.seconds") ?? -1,
             BackupEvery = metrics.Read("raft.backup.interval.seconds") ?? 0,
             LastBackupAge = metrics.Read("raft.backup.last.age.seconds"),
