@@ -57,6 +57,7 @@ internal sealed class SubcommandSyntaxTests
         string report =
             Assert.Throws<ConfigurationException>(() => Tool.Run(words[0], words[1..], TextWriter.Null))!.Report;
         Assert.That(report, Does.Contain(reason).And.Contain("--help").And.Not.Contain("secret"));
+        Assert.That(report, Does.StartWith($"redis-raft-server {words[0]}"), "no configuration is at fault");
     }
 
     [Test]

@@ -12,6 +12,10 @@ internal sealed class ConfigurationException : Exception
             ? $"*** FATAL CONFIG FILE ERROR ***\nReading {source}, at line {line}\n>>> '{directive}'\n{reason}"
             : $"*** FATAL CONFIG ERROR ***\nReading {source}\n>>> '{directive}'\n{reason}";
 
+    /// <summary>Creates an error in the arguments of a subcommand, which has no configuration to blame.</summary>
+    public ConfigurationException(string command, string reason)
+        : base($"{command}: {reason}") => Report = Message;
+
     /// <summary>Combines several configuration errors into one exception.</summary>
     public ConfigurationException(IReadOnlyList<ConfigurationException> all)
         : base(string.Join("; ", all.Select(one => one.Message))) =>

@@ -222,7 +222,7 @@ internal sealed class SubcommandSyntax
         {
             string path = string.Join(' ', Result!.Tokens
                 .Where(token => token.Type == Cli.Parsing.TokenType.Command).Select(token => token.Value));
-            return new("the command line", 0, path, $"{reason}\nSee '{ProgramName} {path} --help'.");
+            return new($"{ProgramName} {path}", $"{reason}\nSee '{ProgramName} {path} --help'.");
         }
     }
 }
