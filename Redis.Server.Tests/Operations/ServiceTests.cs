@@ -150,7 +150,7 @@ internal sealed class ServiceTests
     [Test]
     public void TheBackupDirectoryOfTheManual_IsWritableForTheService()
     {
-        string place = File.ReadLines(SourceTree.PathOf("docs", "operations.md"))
+        string place = File.ReadLines(SourceTree.PathOf("docs", "backups.md"))
             .First(line => line.StartsWith("backup-to ", StringComparison.Ordinal))["backup-to ".Length..];
         Assert.That(File.ReadLines(SourceTree.PathOf("docs", "deploy", "redis-raft.service")),
             Does.Contain($"ReadWritePaths=-{place}"));

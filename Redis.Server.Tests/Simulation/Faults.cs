@@ -69,6 +69,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             history.Failures[^1] = (history.Failures[^1].From, cluster.Now);
 
         cluster.Network.Heal();
+        cluster.Store.Heal();
         foreach (SimulatedNode node in cluster.Nodes)
         {
             (node.Disk.CutAt, node.Disk.FailAt, node.SyncDelay) = (0, 0, TimeSpan.Zero);

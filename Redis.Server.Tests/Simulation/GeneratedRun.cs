@@ -110,6 +110,7 @@ internal sealed class GeneratedRun : IDisposable
         _history.Clients.ForEach(client => client.Close());
         _cluster.RunFor(CleanUpTime + (2 * MonitorInterval));
         CheckSubscriberCounts();
+        ArchiveSteps.CheckAndStop(_cluster, _history);
         CheckLogIsQuiet();
         CheckNoFalseDamage();
         if (_cluster.Members.FirstOrDefault(node => node.Server.Context.Databases.Watchers > 0) is { } watching)
@@ -152,6 +153,9 @@ internal sealed class GeneratedRun : IDisposable
                 break;
             case "connect":
                 _clients.Connect(step.Words[0], _faults.NodeOf(step.Words[1]));
+                break;
+            case "archive":
+                ArchiveSteps.Execute(_cluster, step.Words);
                 break;
             case "close":
                 _clients.Find(step.Words[0])?.Close();

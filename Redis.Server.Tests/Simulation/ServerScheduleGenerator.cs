@@ -37,7 +37,8 @@ internal sealed class ServerScheduleGenerator
             _clients.AddRange($"{Workload.Subscriber}1", $"{Workload.Tracker}1");
     }
 
-    public static ServerSchedule Generate(int seed) => new(seed, new ServerScheduleGenerator(seed).Generate());
+    public static ServerSchedule Generate(int seed) =>
+        new(seed, ArchiveSteps.AddTo(new ServerScheduleGenerator(seed).Generate(), seed));
 
     private List<ServerStep> Generate()
     {

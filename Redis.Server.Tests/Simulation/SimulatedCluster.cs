@@ -30,6 +30,9 @@ internal sealed class SimulatedCluster : IDisposable
 
     public SimulatedNetwork Network { get; }
 
+    /// <summary>What backup-to stands for, on nodes without a store of their own.</summary>
+    public SimulatedStore Store { get; } = new();
+
     public Random Random { get; }
 
     public TimeSpan Now => Scheduler.Now;

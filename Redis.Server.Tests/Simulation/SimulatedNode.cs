@@ -44,6 +44,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     /// <summary>Like <see cref="Options"/>, for arguments that are empty or contain blanks.</summary>
     public string[] Arguments { get; set; } = [];
 
+    /// <summary>What backup-to stands for, from the next start.</summary>
+    public SimulatedStore Store { get => field ?? cluster.Store; set; }
+
     /// <summary>How far the wall clock is ahead.</summary>
     public TimeSpan ClockSkew { get; set; }
 
@@ -107,6 +110,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         {
             _stopRequested = new Completion();
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
+            Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
             _ = RunAsync(_server, process);
         }, "main");
@@ -153,7 +157,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
     }
 
     /// <summary>Changes an option of the running process as CONFIG SET does, without a connection.</summary>
-    public void Configure(string name, string value) => Post(() => _options!.Table.Set([(name, value)]));
+    public void Configure(string name, string value) =>
+        Post(() => _options!.Table.Set([(name, value)], mayChangeProtected: true));
 
     /// <summary>Runs code inside the process, as one of its threads.</summary>
     public void Post(Action work)

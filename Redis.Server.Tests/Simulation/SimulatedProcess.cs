@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -102,9 +103,11 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
                 || (!isPreempted && !_isPaused && !Node.HeldThreads.Contains(thread) && (hasTimedOut || condition()));
             if (!MayContinue())
             {
-                BlockedThreads++;
+                // The archiver always waits, and never in the middle of a change to the node's state.
+                int count = thread == LogArchiver.ThreadName ? 0 : 1;
+                BlockedThreads += count;
                 _scheduler.Block(MayContinue);
-                BlockedThreads--;
+                BlockedThreads -= count;
             }
         }
 

@@ -170,7 +170,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             output.WriteLine(member.ToLine(member.Id == leader, lastIndex));
         foreach (MemberStatus member in members)
         {
-            foreach (string field in (string[])["raft_cluster_warning", "raft_access_warning", "raft_digest_warning"])
+            foreach (string field in (string[])
+                ["raft_cluster_warning", "raft_access_warning", "raft_digest_warning", "raft_backup_warning"])
             {
                 if (member.Info?.Field(field) is { Length: > 0 } warning)
                     output.WriteLine($"WARNING of node {member.Id}: {warning}");

@@ -6,7 +6,7 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// Follows docs/deployment.md and docs/operations.md verbatim, on simulated machines with host names.
+/// Follows deployment.md, operations.md and backups.md verbatim, on simulated machines with host names.
 /// </summary>
 [Category("Long")]
 [UnsupportedOSPlatform("windows")]
@@ -18,7 +18,7 @@ internal sealed class DeploymentWalkTests
     private const string Replacing = "Replace a node";
     private const string Upgrading = "Upgrade";
     private const string Recovering = "Recover from a lost majority";
-    private const string BackingUp = "Back up and restore";
+    private const string BackingUp = "Back up and restore by hand";
 
     private Page _page = null!;
     private Machines _machines = null!;
@@ -34,7 +34,7 @@ internal sealed class DeploymentWalkTests
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of namespaces, which Linux has.");
         _steps = 0;
-        _page = Page.ReadAll("deployment.md", "operations.md");
+        _page = Page.ReadAll("deployment.md", "operations.md", "backups.md");
         _machines = await Machines.StartAsync(5, machine => $"10.0.0.{machine}");
     }
 

@@ -4,7 +4,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>"Restore a past moment" in docs/operations.md, line by line.</summary>
+/// <summary>The restores from the log archive in docs/backups.md, line by line.</summary>
 [Category("Long")]
 [Platform("Linux")]
 [UnsupportedOSPlatform("windows")]
@@ -15,9 +15,9 @@ internal sealed class PointInTimeWalkTests
     [Test]
     public async Task AFlushAllIsUndone_WithEveryEarlierWritePresent()
     {
-        Page page = Page.ReadAll("operations.md");
+        Page page = Page.ReadAll("backups.md");
         using Machines machines = await Machines.StartAsync(1, machine => $"10.0.0.{machine}");
-        machines.Write(1, "node.conf", page.Block("Back up and restore", "backup-every"));
+        machines.Write(1, "node.conf", page.Block("Set up backups", "backup-every"));
         await machines.LeaveRunningAsync(1, new Example("redis-raft-server node.conf --dir /var/lib/redis-raft "
             + "--raft.addr node1.example:6379 --raft.bootstrap node1.example:6379 --protected-mode no "
             + "--backup-archive-every 1", ""));
@@ -41,7 +41,87 @@ internal sealed class PointInTimeWalkTests
         Assert.That(page.NotFollowed(Section), Is.Empty);
     }
 
+    /// <summary>The second cluster is lost before its first backup, so it leaves only an archive.</summary>
+    [Test]
+    public async Task AllMachinesAreLostTwice_AndEveryArchivedWriteIsBack([Values] bool isSharded)
+    {
+        const string section = "All machines are gone";
+        Page page = Page.ReadAll("backups.md");
+        Example oneGroup = WithoutNames(page.Find(section, "redis-raft-server restore node1.example:6379,"));
+        Example twoGroups = page.Find(section, "redis-raft-server restore node1.example:6379 ");
+        Assert.That(page.NotFollowed(section), Is.Empty);
+        int[] nodes = isSharded ? [1, 4] : [1, 2, 3];
+        using Machines machines = await Machines.StartAsync(4, machine => $"10.0.0.{machine}");
+        foreach (int node in nodes)
+        {
+            machines.Write(node, "node.conf", page.Block("Set up backups", "backup-every"));
+            await machines.TypeAsync(node, "mkdir -p $ROOT/store; rmdir /mnt/backup; ln -s $ROOT/store /mnt/backup");
+        }
+
+        await StartAsync();
+        if (isSharded)
+            await machines.ExpectAsync(1, "redis-raft-server rebalance node1.example:6379 node4.example:6379", "done");
+        else
+            await machines.ExpectAsync(1, "redis-cli RAFT.CLUSTER INIT", "OK");
+
+        await WriteAsync(0);
+        await machines.ExpectAsync(1, "redis-raft-server backup node1.example:6379 --to /mnt/backup", "written");
+        for (int loss = 1; loss <= 2; loss++)
+        {
+            await WriteAsync(loss);
+            foreach (int node in isSharded || loss > 1 ? nodes : [1])
+                await ArchivedAsync(node);
+
+            foreach (int node in nodes)
+            {
+                await machines.CutPowerAsync(node);
+                machines.Wipe(node);
+            }
+
+            await StartAsync();
+            string output = await machines.TypeAsync(1, (isSharded ? twoGroups : oneGroup).Command);
+            Assert.That(output, Does.Contain("restored in "));
+            if (loss == 1 && !isSharded)
+                Assert.That(oneGroup.IsAnsweredBy(Regex.Replace(output, "warning: skipping .*", "")), output);
+
+            string rounds = string.Concat(Enumerable.Range(0, loss + 1).Select(round => $"round{round}\n"));
+            Assert.That(await machines.TypeAsync(1, "redis-cli -c LRANGE a 0 -1; redis-cli -c LRANGE b 0 -1"),
+                Is.EqualTo(rounds + rounds));
+        }
+
+        // With two groups, the keys are in different ones.
+        async Task WriteAsync(int round)
+        {
+            foreach (string key in (string[])["a", "b"])
+                await machines.FollowAsync(1, new Example($"redis-cli -c RPUSH {key} round{round}", "1"));
+        }
+
+        async Task ArchivedAsync(int node)
+        {
+            long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+            await Eventually.TrueAsync("the archive", async () =>
+                long.TryParse(await machines.TypeAsync(node, "redis-cli INFO raft | sed -n s/raft_archived_time://p"),
+                    out long archived) && archived > now);
+        }
+
+        // The two groups form by themselves, and archive their empty state beside the lost cluster's files.
+        async Task StartAsync()
+        {
+            foreach (int node in nodes)
+            {
+                await machines.LeaveRunningAsync(node, new Example("redis-raft-server node.conf --protected-mode no "
+                    + $"--dir /var/lib/redis-raft --raft.addr node{node}.example:6379 "
+                    + "--backup-every 0 --backup-archive-every 1"
+                    + (isSharded ? $" --raft.sharding yes --raft.bootstrap node{node}.example:6379" : "")
+                    + (node == 4 ? " --raft.slot-config \"\"" : ""), ""));
+            }
+
+            foreach (int node in nodes)
+                await (isSharded ? ArchivedAsync(node) : machines.ExpectAsync(node, "redis-cli INFO raft", "raft_"));
+        }
+    }
+
     /// <summary>Ids and times differ in each run.</summary>
     private static Example WithoutNames(Example example) =>
-        example with { Output = Regex.Replace(example.Output, @"139d2eae|2026[-0-9]+[T ][0-9:.]+Z?", "…") };
+        example with { Output = Regex.Replace(example.Output, @"139d2eae|5f0d8bb3|2026[-0-9]+[T ][0-9:.]+Z?", "…") };
 }

@@ -63,6 +63,15 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
+    public void A_copy_does_not_succeed_a_cluster_that_has_archived_since()
+    {
+        Add("a");
+        long later = BackupName.TimeOf(Add("b", origin: 'a'))!.Value + 5000;
+        _store.Files[$"{new ArchiveName("aaaaaaaa", 1, 2, later, later, 1, IsBase: false)}"] = [];
+        Assert.That(() => Choose(into: "c"), Throws.InstanceOf<IOException>().With.Message.Contains("--cluster"));
+    }
+
+    [Test]
     public void A_backup_after_FLUSHALL_is_not_restored_unasked()
     {
         string empty = Add("a", hasKeys: false);

@@ -175,8 +175,18 @@ internal sealed class LogArchiveTests
     [TestCase("2026-07-31 14:03:00 UTC", 0)]
     [TestCase("2026-07-31 14:03 ", 0)]
     [TestCase("2026-07-31T16:03:01+02:00", 1000)]
+    [TestCase("20260731T140300Z", 0)]
+    [TestCase("20260731T140300412Z", 412)]
+    [TestCase("redis-raft-20260731T140300Z-139d2eae.tar", 0)]
+    [TestCase("31 Jul 2026 14:03:00.412 UTC", 412)]
+    [TestCase("31 Jul 2026 16:03:00 +02:00", 0)]
     public void ATime_IsTakenAsItIsPrintedOrTyped(string text, int milliseconds) =>
         Assert.That(RecoveryTarget.ParseTime(text), Is.EqualTo(Epoch + milliseconds));
+
+    [Test]
+    public void ATimeOfTheServersLog_IsLocal() => Assert.That(RecoveryTarget.ParseTime("31 Jul 2026 14:03:00.412"),
+        Is.EqualTo(new DateTimeOffset(new DateTime(2026, 7, 31, 14, 3, 0, 412, DateTimeKind.Local))
+            .ToUnixTimeMilliseconds()));
 
     private static LogEntry Entry(int index, long later = 0) =>
         new(new EntryId(1, index), EntryType.Application, Epoch + later + index, new[] { (byte)index });

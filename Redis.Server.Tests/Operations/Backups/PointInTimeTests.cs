@@ -223,6 +223,64 @@ internal sealed class PointInTimeTests
         Assert.That(await groups[0].AskAsync("CLUSTER", "NODES"), Does.Contain("8192-16383").And.Not.Contain("->-"));
     }
 
+    [Test]
+    public async Task AMoment_BelongsToTheClusterThatHadTheDataThen()
+    {
+        TestNode lost = await BeginAsync('1');
+        await IncrementAsync(lost, 1);
+        await Tool.RunAsync(ExitCode.Success, "backup", lost.Address, "--to", _archive);
+        string first = await ArchivedAsync(lost);
+        await lost.TerminateAsync();
+
+        TestNode successor = await BeginAsync('9');
+        string outage = await ArchivedAsync(successor);
+        Assert.That(await RefusedAsync("--from", _archive, "--until", outage),
+            Does.Contain("use --until latest --cluster 11111111"), "the empty replacement is not restored");
+        await RestoreAsync(successor, "--from", _archive, "--until", "latest");
+        await IncrementAsync(successor, 1);
+        string second = await ArchivedAsync(successor);
+        Assert.That(await RefusedAsync("--from", _archive, "--until", "2999-01-01 00:00"),
+            Does.Contain("use --until latest --cluster 99999999"));
+
+        TestNode fresh = await _target.AddAsync();
+        Assert.That(await RestoreAsync(fresh, "--from", _archive), Does.Contain("group 99999999 began later"));
+        foreach ((string time, string value) in new[] { (second, "$2"), (first, "$1"), ("latest", "$2") })
+        {
+            await RestoreAsync(fresh, "--from", _archive, "--until", time, "--replace");
+            Assert.That(await fresh.AskAsync("GET", "counter"), Is.EqualTo(value));
+        }
+
+        // An application has written to the next replacement before the restore.
+        await successor.TerminateAsync();
+        TestNode third = await BeginAsync('5');
+        await IncrementAsync(third, 1);
+        await ArchivedAsync(third);
+        Assert.That(await RefusedAsync(third.Address, "--from", _archive, "--until", "latest", "--replace"),
+            Does.Match("several clusters: 55555555 [^,]*, 99999999 [^,]*Choose with --cluster"));
+
+        async Task<TestNode> BeginAsync(char id)
+        {
+            TestNode node = await _target.AddAsync(Archiving);
+            Assert.That(await node.AskAsync("RAFT.CLUSTER", "INIT", new string(id, 32)), Does.StartWith("+OK"));
+            return node;
+        }
+    }
+
+    [Test]
+    public async Task AGroupThatWasRetired_DoesNotBlockLaterMoments()
+    {
+        using TestGroups groups = await TestGroups.FormAsync(2, 1, Archiving);
+        await groups.AssignAsync("", "0 16383 1 0");
+        await ArchivedAsync(groups[0]);
+        await groups[0].TerminateAsync();
+        await IncrementAsync(groups[1], 1);
+        string time = await ArchivedAsync(groups[1]);
+
+        TestNode fresh = await _target.AddAsync();
+        await RestoreAsync(fresh, "--from", _archive, "--until", time);
+        Assert.That(await fresh.AskAsync("GET", "counter"), Is.EqualTo("$1"));
+    }
+
     private static async Task IncrementAsync(TestNode node, int count)
     {
         for (int i = 0; i < count; i++)

@@ -166,6 +166,9 @@ internal static class GroupVersion
     /// <summary>The log and snapshots record how far the log is archived.</summary>
     public const int LogArchive = 4;
 
+    /// <summary>A gap that the leader finds in the archive's files is recorded (RAFT.BACKUP MISSING).</summary>
+    public const int ArchiveInspection = 5;
+
     /// <summary>
     /// Entries carry a proposal id (<c>ProposalIdPayload</c>), by which each node recognizes its own clients' requests
     /// and replies to them. Blocked commands survive a leader change.

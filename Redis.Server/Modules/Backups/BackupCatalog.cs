@@ -45,6 +45,9 @@ internal sealed class BackupCatalog
 
     public bool IsEmpty => _all.Count == 0;
 
+    /// <summary>The clusters that have a finished backup.</summary>
+    public IEnumerable<ClusterFacts> Clusters => _clusters.Where(cluster => cluster.Finished.Any()).Select(FactsOf);
+
     /// <summary>A heading, and a line for each backup, the newest first.</summary>
     public IEnumerable<string> Lines()
     {
@@ -75,9 +78,12 @@ internal sealed class BackupCatalog
         if (candidates.Count == 0 && clusterId.Length > 0)
             return null;
 
-        Cluster? chosen = candidates.Count > 1 ? ChooseAmong(candidates, targetGroups) : candidates.FirstOrDefault();
-        foreach (Cluster other in candidates.Where(cluster => cluster != chosen))
-            output($"skipping the backups of cluster {other.Id}{(other.MayHaveKeys ? "" : ", which have no keys")}");
+        Cluster? chosen = candidates.FirstOrDefault();
+        if (candidates.Count > 1)
+        {
+            List<ClusterFacts> facts = candidates.ConvertAll(FactsOf);
+            chosen = candidates[facts.IndexOf(ClusterChoice.Choose(facts, targetGroups, "backups", output))];
+        }
 
         List<StoredBackup> backups = BackupsOf(chosen);
         foreach (StoredBackup unfinished in backups.TakeWhile(backup => backup.IsUnfinished))
@@ -151,33 +157,14 @@ internal sealed class BackupCatalog
         }
     }
 
-    private static Cluster ChooseAmong(List<Cluster> clusters, Func<IEnumerable<string>> targetGroups)
-    {
-        // Ignore clusters without keys: a new cluster may have backed up its empty state while it waited for the
-        // restore.
-        List<Cluster> remaining = clusters.FindAll(cluster => cluster.MayHaveKeys);
-        if (remaining.Count <= 1)
-            return remaining.FirstOrDefault() ?? clusters[0];
-
-        HashSet<string> target = [.. targetGroups().Select(id => id[..BackupName.ShortIdLength])];
-        Cluster? own = remaining.Find(cluster => cluster.Groups.Overlaps(target));
-
-        // If one cluster was restored from another's backup, the restored cluster has the newer data, so drop the
-        // original.
-        remaining = remaining.FindAll(cluster => cluster == own || !remaining.Exists(other => other.Succeeds(cluster)));
-        if (remaining is [var only])
-            return only;
-
-        // The target is the cluster being restored into. If another cluster's backups ended before the target's backups
-        // began, that other cluster may have been lost, and the target may be its replacement. The operator must then
-        // choose. Otherwise use the target's own backups.
-        if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
-            return own;
-
-        throw new IOException("there are backups of several clusters: "
-            + string.Join(", ", remaining.Select(cluster => $"{cluster.Id} (newest: {cluster.Backups[0].Name})"))
-            + ". Choose with --cluster or --name");
-    }
+    /// <summary>A name has only whole seconds, so the oldest backup counts from the end of its second.</summary>
+    private ClusterFacts FactsOf(Cluster cluster) => new(cluster.Id, cluster.Groups,
+        Began: cluster.Backups[^1].Time + TimeSpan.MillisecondsPerSecond - 1,
+        Ended: Archive.Where(file => cluster.Groups.Contains(file.Group)).Select(file => file.To)
+            .Append(cluster.Backups[0].Time).Max(),
+        MayHaveKeys: cluster.Finished.Any(backup => backup.Summary is not { HasKeys: false }),
+        cluster.Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault()?.Origins ?? [],
+        cluster.Backups[0].Name);
 
     /// <summary>
     /// Adds a backup to its cluster. The manifest is read only if the file name matches no known cluster.
@@ -256,15 +243,5 @@ internal sealed class BackupCatalog
         public List<StoredBackup> Backups { get; } = [];
 
         public IEnumerable<StoredBackup> Finished => Backups.Where(backup => !backup.IsUnfinished);
-
-        public bool MayHaveKeys => Finished.Any(backup => backup.Summary is not { HasKeys: false });
-
-        public bool EndedBefore(Cluster other) => string.CompareOrdinal(Backups[0].Name, other.Backups[^1].Name) < 0;
-
-        /// <summary>Whether this cluster was restored from the other one, which has made no backup since.</summary>
-        public bool Succeeds(Cluster other) => other.EndedBefore(this)
-            && Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault() is { } newest
-            && newest.Origins.Any(origin =>
-                other.Groups.Any(group => origin.StartsWith(group, StringComparison.Ordinal)));
     }
 }

@@ -13,6 +13,8 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
 
     public bool IsAtomic => true;
 
+    public long? FreeBytes => DiskSpace.FreeBytes(directory) is >= 0 and long free ? free : null;
+
     public IReadOnlyList<string> List() => WithIoErrors(() => new PosixDisk().List(directory));
 
     public void Put(string name, Action<Stream> write, Action<Stream> check)

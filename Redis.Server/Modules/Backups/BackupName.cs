@@ -38,6 +38,11 @@ internal static class BackupName
         name.EndsWith(Unfinished, StringComparison.Ordinal) && name[..^Unfinished.Length] is var target
         && (IsBackup(target) || ArchiveName.Parse(target) is not null);
 
+    /// <summary>The time in a backup's name, in Unix milliseconds, or null if the name has none.</summary>
+    public static long? TimeOf(string name) => IsBackup(name) && DateTimeOffset.TryParseExact(
+        name[Prefix.Length..^Extension.Length].Split('-')[0], "yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture,
+        DateTimeStyles.AssumeUniversal, out DateTimeOffset time) ? time.ToUnixTimeMilliseconds() : null;
+
     /// <summary>The short id in a backup's name, or null if the name has none.</summary>
     public static string? GroupOf(string name) =>
         name[Prefix.Length..^Extension.Length].Split('-') is [[.., 'Z'], { Length: ShortIdLength } group]

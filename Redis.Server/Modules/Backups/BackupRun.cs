@@ -17,7 +17,7 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> addresses, IBackupStore store,
     Action<string> output, CancellationToken stop)
 {
-    // A node may fail while its snapshot is being read.
+    // A node may fail while its snapshot is being read, or the store may be full.
     private const int MaxAttempts = 3;
 
     // How long to wait for slot migrations to pause.
@@ -26,6 +26,9 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
     // A node that is taking its snapshot sends a keep-alive every five seconds.
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(20);
+
+    // The backup that the store is receiving, or has refused. A node whose own disk is full fails before it is set.
+    private BackupContents? _uploading;
 
     /// <summary>Writes and verifies the backup, and then deletes old ones.</summary>
     /// <param name="keep">The number of backups to keep; 0 keeps all.</param>
@@ -52,6 +55,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             {
                 output($"a node failed while it sent its snapshot ({exception.Message}): starting again");
             }
+            catch (IOException exception) when (BackupStores.IsFull(exception) && attempt < MaxAttempts)
+            {
+                if (_uploading is null || !ArchiveEviction.MakeSpace(store, _uploading, output, stop))
+                    throw;
+            }
             catch (InvalidDataException exception)
             {
                 throw new IOException($"the stored backup fails verification: {exception.Message}", exception);
@@ -68,6 +76,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     {
         long start = Stopwatch.GetTimestamp();
         int attempts = 0;
+        _uploading = null;
         while (true)
         {
             IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(access, addresses);
@@ -84,8 +93,10 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                         new(time, [.. slotOwners.Zip(snapshots.Files,
                             (owner, file) => owner with { Size = file.Length })]);
                     string name = BackupName.Create(time, groups[0].Id);
+                    _uploading = contents;
                     store.Put(name, stream => BackupArchive.Write(stream, contents, snapshots.Files),
                         stream => BackupArchive.Read(stream, onChunk: (_, _) => stop.ThrowIfCancellationRequested()));
+                    _uploading = null;
                     return (name, contents);
                 }
             }

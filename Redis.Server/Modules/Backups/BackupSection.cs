@@ -31,6 +31,15 @@ internal sealed class BackupSection(OptionTable table)
 
     /// <summary>The longest interval between uploads of the log; zero disables the archive.</summary>
     public TimeSpan ArchiveEvery => TimeSpan.FromSeconds(_archiveEvery.Value);
+
+    private readonly MemoryOption _archiveMaxSize = table.Add(new MemoryOption(
+        "backup-archive-max-size", 10L << 30, 0, OptionFlags.NotInRedis,
+        "How much archived log each group keeps; beyond it the oldest is deleted. 0: no limit."));
+
+    public long ArchiveMaxSize => _archiveMaxSize.Value;
+
+    /// <summary>Opens the destination for the log archive. The simulator substitutes a store in memory.</summary>
+    public Func<string, TimeSpan, CancellationToken, IBackupStore> OpenStore { get; set; } = BackupStores.Open;
 }
 
 internal static class BackupOptions

@@ -51,5 +51,8 @@ internal sealed class BackupService : IModuleService
 
         if (_archiver.Warning is { } warning)
             InfoText.Fields(text, ("raft_archive_warning", warning));
+
+        if (_archiver.DestinationWarning is { } destination)
+            InfoText.Fields(text, ("raft_backup_warning", destination));
     }
 }

@@ -9,6 +9,9 @@ internal interface IBackupStore
     /// </summary>
     bool IsAtomic { get; }
 
+    /// <summary>The free space; null if the store does not report it.</summary>
+    long? FreeBytes => null;
+
     /// <summary>The names of all files, including unrelated ones, in any order.</summary>
     /// <exception cref="IOException">The store cannot be listed.</exception>
     IReadOnlyList<string> List();

@@ -22,8 +22,9 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         "Where backups are stored, or one backup. With --until or --before also a node's directory, and repeatable.",
         text => text, isRequired: true);
 
-    private readonly Lazy<IReadOnlyList<long>> _until = syntax.Values("--until", "time",
-        "Restore the state at this time, such as 2026-07-31T14:02:59Z. Default zone: UTC.", RecoveryTarget.ParseTime);
+    private readonly Lazy<IReadOnlyList<long>> _until = syntax.Values("--until", "time|latest",
+        "Restore the state at this time, such as 2026-07-31T14:02:59Z, or up to the last archived write.",
+        RecoveryTarget.ParseLimit);
 
     private readonly Lazy<long?> _before =
         syntax.Number("--before", "index", "Restore the state before this log entry.", 2, long.MaxValue - 1);
@@ -45,6 +46,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             throw syntax.Invalid("name the nodes to restore into, or add --dry-run");
 
         long start = Stopwatch.GetTimestamp();
+        long startedAt = Platform.UnixMilliseconds;
         RestoreRequest request = new(_groups.Value, _access.Value, _replace.Value);
         RestorePreflight preflight = new(request, context.Report);
         RecoveryTarget? target = ReadTarget();
@@ -66,6 +68,47 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
 
         context.Report(!_dryRun.Value ? $"restored in {Stopwatch.GetElapsedTime(start).TotalSeconds:0.0} s"
             : $"{(replay is null ? $"{name} is whole" : "this moment can be restored")}; nothing was restored");
+        if (replay is null)
+            ReportNewerLog(store, name, startedAt, _dryRun.Value ? [] : preflight.GroupIds, context.Report);
+    }
+
+    /// <summary>Says which archived entries a backup lacks, and how to restore them.</summary>
+    private static void ReportNewerLog(
+        IBackupStore store, string name, long startedAt, IEnumerable<string> targetGroups, Action<string> output)
+    {
+        List<ArchiveName> files;
+        try
+        {
+            files = ArchiveName.ParseAll(store.List()).FindAll(file => file.From < startedAt);
+        }
+        catch (IOException)
+        {
+            return; // a store need not permit listing
+        }
+
+        if (files.Count == 0 || new StoredBackup(store, name, isMarked: false).Positions is not { } positions)
+            return;
+
+        HashSet<string> target = [.. targetGroups.Select(BackupName.ShortId)];
+        List<ArchiveName> newer = files.FindAll(
+            file => positions.TryGetValue(file.Group, out LogPoint saved) && file.Last > saved.Index);
+        long end = newer.Select(file => file.To).Concat(positions.Values.Select(saved => saved.Time)).Max();
+        if (newer.MaxBy(file => file.To) is { } last)
+        {
+            // A cluster that was restored in place archives the restore too, so its latest state is this backup.
+            string until = target.Overlaps(positions.Keys) ? LogPoint.Format(startedAt) : "latest";
+            output($"WARNING: this backup lacks later writes. The log archive reaches {LogPoint.Format(end)}.");
+            output($"To restore them too, use --until {until} --cluster {last.Group} --replace");
+        }
+
+        // A successor that was lost before its first backup has left only an archive.
+        foreach (IGrouping<string, ArchiveName> group in files.GroupBy(file => file.Group)
+            .Where(group => !target.Contains(group.Key) && group.All(file => file.From > end)))
+        {
+            output($"WARNING: group {group.Key} began later, and its log archive reaches "
+                + $"{LogPoint.Format(group.Max(file => file.To))}. To restore that instead, use --until latest "
+                + $"--cluster {group.Key} --replace");
+        }
     }
 
     private RecoveryTarget? ReadTarget() => (_until.Value, _before.Value, _name.Value) switch

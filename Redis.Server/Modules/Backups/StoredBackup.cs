@@ -15,6 +15,9 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
 
     public string Name => name;
 
+    /// <summary>When the backup began, in Unix milliseconds, rounded down to a second; 0 if unknown.</summary>
+    public long Time => BackupName.TimeOf(name) ?? Summary?.Contents.Time.ToUnixTimeMilliseconds() ?? 0;
+
     public bool HasUnfinishedMarker => isMarked;
 
     /// <summary>The short id of the Raft group in the backup's file name; null if the name has none.</summary>
@@ -63,7 +66,11 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
     /// </summary>
     public bool IsComplete => store.IsAtomic ? Summary is not null : (!isMarked && NamedGroup is not null) || Verify();
 
-    private bool Verify() =>
+    /// <summary>Whether the backup is readable, and has a snapshot of the group with this short id.</summary>
+    public bool Contains(string group) => Summary?.Contents.Groups.Any(saved => saved.ShortId == group) == true;
+
+    /// <summary>Reads the whole backup, and returns whether its checksums match.</summary>
+    public bool Verify() =>
         _isVerified = _isVerified || TryRead(() => store.Read(name, stream => BackupArchive.Read(stream)));
 
     private bool TryRead(Action read)

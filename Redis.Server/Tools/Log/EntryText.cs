@@ -20,6 +20,9 @@ internal sealed class EntryText(string command, byte[] text)
 
     public bool IsSearch => command.Length > 0 || text.Length > 0;
 
+    /// <summary>A command whose entries are left out, unless the operator selects it by name.</summary>
+    public string? HiddenCommand { get; set; }
+
     /// <summary>How many entries were described.</summary>
     public int Matches { get; private set; }
 
@@ -129,13 +132,16 @@ internal sealed class EntryText(string command, byte[] text)
             frames = frames[length..];
         }
 
-        return found == 0 && IsSearch ? null
+        return found == 0 && (IsSearch || HiddenCommand is not null) ? null
             : prefix + string.Join("; ", lines) + (found > MaxCommands ? $"; and {found - MaxCommands} more" : "");
     }
 
     private bool IsMatch(CommandArgs args)
     {
         if (command.Length > 0 && !Ascii.EqualsIgnoreCase(args[0], command))
+            return false;
+
+        if (command.Length == 0 && HiddenCommand is { } hidden && Ascii.EqualsIgnoreCase(args[0], hidden))
             return false;
 
         bool contains = _pattern.Length == 0;

@@ -30,6 +30,20 @@ internal static class ArchiveCatalog
         }
     }
 
+    /// <summary>The timestamps around the latest gap in the files of one group; null if there is no gap.</summary>
+    public static (long From, long To)? LatestGap(IEnumerable<ArchiveName> files)
+    {
+        (long, long)? gap = null;
+        ArchiveName? previous = null;
+        foreach (ArchiveName file in files.OrderBy(file => file.First))
+        {
+            gap = previous is not null && file.First > previous.Last + 1 ? (previous.To, file.From) : gap;
+            previous = previous?.Last > file.Last ? previous : file;
+        }
+
+        return gap;
+    }
+
     /// <summary>Merges the adjacent and overlapping segments of one group.</summary>
     public static List<ArchiveName> Ranges(IEnumerable<ArchiveName> files)
     {
@@ -59,7 +73,7 @@ internal static class ArchiveCatalog
             // scratch.
             long newest = group.Max(file => file.Last);
             bool isInBackup = oldest.TryGetValue(group.Key, out LogPoint point);
-            foreach (ArchiveName file in group)
+            foreach (ArchiveName file in group.OrderBy(file => file.Last)) // so that deleting opens no gap
             {
                 // A group in the oldest backup no longer needs the files that this backup covers. The files of a
                 // removed group become obsolete only when all of them are older than the backup.

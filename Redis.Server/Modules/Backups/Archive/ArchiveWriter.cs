@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
@@ -21,6 +22,9 @@ internal sealed class ArchiveWriter(
     private ArchiveSegment _segment = new(groupId, start);
     private ArchiveName? _superseded;
     private bool _canDelete = true;
+
+    /// <summary>Raised with the name and the size of each file that was stored and verified.</summary>
+    public event Action<ArchiveName, long>? Stored;
 
     /// <summary>The last entry that is stored and verified.</summary>
     public LogPoint Position { get; private set; } = start;
@@ -46,6 +50,7 @@ internal sealed class ArchiveWriter(
         ArchiveName name = _segment.FileNameForTerm(term);
         store.Put(name.ToString(), _segment.WriteTo, stream => ArchiveSegment.Read(stream));
         Position = _segment.Last;
+        Stored?.Invoke(name, _segment.Length + SHA256.HashSizeInBytes);
         DeleteSuperseded();
         if (_canDelete && _segment.Length < SmallSegmentBytes)
             _superseded = name;
@@ -55,7 +60,7 @@ internal sealed class ArchiveWriter(
         return true;
     }
 
-    /// <summary>Stores a snapshot that replays can start from, and continues after the snapshot's last entry.</summary>
+    /// <summary>Stores a snapshot that replays can start from.</summary>
     /// <exception cref="IOException">The store has failed.</exception>
     /// <exception cref="InvalidDataException">The snapshot or the stored copy is corrupt.</exception>
     public void WriteBase(Stream snapshot, LogPoint last)
@@ -64,6 +69,12 @@ internal sealed class ArchiveWriter(
         store.Put(name.ToString(),
             output => SnapshotFile.Copy(snapshot, output, stop),
             stored => SnapshotFile.Copy(stored, Stream.Null, stop));
+        Stored?.Invoke(name, snapshot.Position);
+    }
+
+    /// <summary>Discards the buffered entries, and continues after an entry that the store has.</summary>
+    public void MoveTo(LogPoint last)
+    {
         Position = last;
         BeginSegment();
     }

@@ -9,7 +9,16 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="Path">The RDB file.</param>
 /// <param name="Time">The latest timestamp at which the group had this state.</param>
 /// <param name="Topology">The groups that shared the slots; null if this group was alone.</param>
-internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITopology? Topology);
+internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITopology? Topology)
+{
+    /// <summary>Reads whether the group has keys, and which groups its data was restored from.</summary>
+    public (bool HasKeys, string[] Origins) ReadSummary()
+    {
+        using FileStream file = File.OpenRead(Path);
+        RdbReader reader = new(file, new DataOptions());
+        return (reader.ReadPreamble(), BackupOrigins.ReadFrom(reader.Extras));
+    }
+}
 
 /// <summary>
 /// Computes one Raft group's state at the target of a point-in-time restore, which is a time or a log index. It loads
@@ -55,11 +64,15 @@ internal sealed class GroupReplay(
         }
 
         // If the target is an index, the state lasted until just before the next entry, if there is one.
-        long time = !target.IsIndex ? target.MaxTime : hasMore ? entries.Current.Time - 1 : last.Time;
+        long time = !target.IsIndex && !target.IsLatest ? target.MaxTime
+            : hasMore ? entries.Current.Time - 1 : last.Time;
         if (hasMore)
             AppendScriptAnswers(node, entries, last);
         else if (!IsComplete(last.Index, last.Time, history.FindEnd(group, last.Index)))
             throw Unreachable(last.Index, last.Time, problems);
+
+        if (target.IsLatest)
+            problems.ForEach(problem => context.Report($"warning: skipping {problem}"));
 
         ITopology? topology = node.Finish();
         context.Report($"group {group}: replayed {last.Index - start.Index} entries on {name}, up to {last}");
@@ -126,10 +139,11 @@ internal sealed class GroupReplay(
     /// Whether a log that ends with this entry has everything up to the target. An archived log must reach the target,
     /// because later entries may exist that have not been uploaded yet. A log from a node's data directory may end
     /// before a target time, because an idle group appends nothing. A log that ends early in this way counts as
-    /// complete only if no other file has later entries.
+    /// complete only if no other file has later entries. The same holds for any log if the target is the latest moment.
     /// </summary>
-    private bool IsComplete(long index, long time, LogRange? end) =>
-        target.IsReachedBy(index, time) || (!target.IsIndex && end is { IsNodeLog: true } && end.Last == index
+    private bool IsComplete(long index, long time, LogRange? end) => target.IsLatest
+        ? !history.HasEntriesAfter(group, index, time)
+        : target.IsReachedBy(index, time) || (!target.IsIndex && end is { IsNodeLog: true } && end.Last == index
             && !history.Ranges.Any(range => range.Group == group && range.Last > index));
 
     private IOException Unreachable(long index, long time, List<string> problems)
@@ -140,7 +154,11 @@ internal sealed class GroupReplay(
         string reason = problems.Count > 0 ? $"cannot be read after {end}: {string.Join("; ", problems)}"
             : next is not null ? $"has a gap between {end} and entry {next.First} ({LogPoint.Format(next.From)})"
             : $"ends with {end}. If its leader is running, try again in a minute";
+
+        // Another cluster may be chosen at another time, so the advice names this one.
+        string cluster = history.Ranges.Any(range => range.Group != group) ? $" --cluster {group}" : "";
+        string until = history.HasEntriesAfter(group, index, time) ? LogPoint.Format(time) : "latest";
         return new IOException(
-            $"the log of group {group} {reason}. To restore what there is, use --until {LogPoint.Format(time)}");
+            $"the log of group {group} {reason}. To restore what there is, use --until {until}{cluster}");
     }
 }

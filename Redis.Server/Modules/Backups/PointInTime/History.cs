@@ -9,10 +9,22 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {
+    private readonly HashSet<string> _damaged = [];
     private List<LogRange> _ranges = [.. sources.SelectMany(source => source.ListRanges())];
 
     /// <summary>All ranges, as of the last listing.</summary>
     public IReadOnlyList<LogRange> Ranges => _ranges;
+
+    /// <summary>The clusters that have backups.</summary>
+    public List<ClusterFacts> BackedUpClusters =>
+        field ??= [.. sources.SelectMany(source => source.ListBackedUpClusters())];
+
+    /// <summary>
+    /// Whether a range goes beyond this entry. One that was found corrupt does not count, unlike one that could not be
+    /// fetched: a leader that is lost during an upload leaves a truncated file at the end of the archive.
+    /// </summary>
+    public bool HasEntriesAfter(string group, long index, long time) => _ranges.Exists(range => range.Group == group
+        && (range.To, range.Last).CompareTo((time, index)) > 0 && !_damaged.Contains(range.Name));
 
     /// <summary>
     /// The snapshots from which a replay to the target can begin, the newest first. The empty state comes last, if the
@@ -83,6 +95,26 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     }
 
     /// <summary>
+    /// Reads a group's entries between two timestamps, the newest first, across gaps. A range is fetched only when its
+    /// entries are needed.
+    /// </summary>
+    public IEnumerable<LogEntry> ReadBackward(string group, long since, long until, List<string> problems)
+    {
+        long returned = long.MaxValue; // the lowest index so far; ranges may overlap
+        foreach (LogRange range in _ranges.Where(range => range.Group == group && range.To >= since
+            && range.From <= until).OrderByDescending(range => range.Last).Where(range => range.First < returned))
+        {
+            long count = Math.Min(range.Last, returned - 1) - range.First + 1;
+            foreach (LogEntry entry in Read(group, range.First - 1, null, problems).Take((int)count).Reverse())
+            {
+                returned = entry.Index;
+                if (entry.Time >= since && entry.Time <= until)
+                    yield return entry;
+            }
+        }
+    }
+
+    /// <summary>
     /// Opens a range that contains the given index. Archived entries are preferred, because they are known to be
     /// committed, whereas a node's log may end with uncommitted entries.
     /// </summary>
@@ -99,6 +131,9 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             }
             catch (Exception exception) when (exception is IOException or InvalidDataException)
             {
+                if (exception is InvalidDataException)
+                    _damaged.Add(next.Name);
+
                 // A running leader may have replaced its newest segment with a longer one. List the ranges again, and
                 // report a problem only if this one still exists.
                 _ranges = [.. sources.SelectMany(source => source.ListRanges())];

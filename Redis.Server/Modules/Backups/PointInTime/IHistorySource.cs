@@ -33,6 +33,9 @@ internal interface IHistorySource : IDisposable
     /// <exception cref="IOException">The source cannot be read.</exception>
     IEnumerable<LogRange> ListRanges();
 
+    /// <summary>The clusters that have backups here.</summary>
+    IEnumerable<ClusterFacts> ListBackedUpClusters() => [];
+
     /// <summary>A Raft group's snapshots at or before the point to restore. Old snapshots may be omitted.</summary>
     IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target);
 }

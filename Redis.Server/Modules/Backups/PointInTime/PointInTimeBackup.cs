@@ -15,7 +15,9 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
     /// <summary>Adds a backup store, or a node's data directory.</summary>
     public void AddSource(string path, TimeSpan timeout) => _sources.Add(DirectoryHistory.IsDataDirectory(path)
         ? new DirectoryHistory(path, NewDirectory($"source{_sources.Count}"), stop)
-        : new StoreHistory(BackupStores.Open(path, timeout, stop), stop));
+        : BackupStores.Find(path, timeout, stop).Name is not null
+        ? throw new FormatException("with --until or --before, --from names the directory, not one backup in it")
+        : new StoreHistory(BackupStores.Open(path, timeout, stop), stop) { Output = context.Report });
 
     /// <param name="target">The moment to restore.</param>
     /// <param name="cluster">
@@ -27,29 +29,16 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         RecoveryTarget target, string cluster, Func<IEnumerable<string>> replacedGroups)
     {
         History history = new(_sources);
-        List<string> candidates = FindCandidates(history, target, cluster, replacedGroups);
-        List<ReplayedGroup> groups = [Replay(history, candidates[0], target)];
-        if (target.IsIndex && cluster.Length == 0 && groups[0].Topology is { Groups.Count: > 1 })
-            throw new IOException("each group has its own indexes: name the group with --cluster, or use --until");
+        Dictionary<(string, RecoveryTarget), Lazy<ReplayedGroup>> replays = [];
+        return Write(new ClusterReplay(history, target, Replay, context.Report).Run(cluster, replacedGroups));
 
-        // Replay the other groups to the same time. The replayed state (Topology) lists them, so the list grows during
-        // the loop. A group is skipped if it owns no hash slots and has no snapshot to replay from.
-        RecoveryTarget sameTime = RecoveryTarget.Until(groups[0].Time);
-        for (int i = 0; i < groups.Count; i++)
+        // Lazy remembers a failure too.
+        ReplayedGroup Replay(string group, RecoveryTarget moment)
         {
-            foreach (ShardGroup other in groups[i].Topology?.Groups ?? [])
-            {
-                string id = BackupName.ShortId(other.Id);
-                if (!groups.Exists(known => known.GroupId == other.Id)
-                    && (other.Ranges.Count > 0 || history.FindBases(id, sameTime).Any()))
-                {
-                    groups.Add(Replay(history, id, sameTime));
-                }
-            }
+            replays.TryAdd((group, moment), new(() =>
+                new GroupReplay(history, group, moment, context, stop).Run(NewDirectory($"replay{replays.Count}"))));
+            return replays[(group, moment)].Value;
         }
-
-        return candidates.TrueForAll(id => groups.Exists(group => BackupName.ShortId(group.GroupId) == id))
-            ? Write(groups) : throw Ambiguous(candidates);
     }
 
     public void Dispose()
@@ -58,70 +47,13 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         _scratch.Delete(recursive: true);
     }
 
-    /// <summary>
-    /// The groups that match the operator's arguments. <see cref="Build"/> fails unless they all belong to one cluster.
-    /// </summary>
-    private static List<string> FindCandidates(
-        History history, RecoveryTarget target, string cluster, Func<IEnumerable<string>> replacedGroups)
-    {
-        List<string> all = [.. history.Ranges.Select(range => range.Group).Distinct().Order(StringComparer.Ordinal)
-            .Where(group => BackupName.Matches(group, cluster))];
-        if (all.Count == 0)
-            throw new IOException($"there is no archived log{(cluster.Length > 0 ? $" of cluster {cluster}" : "")}");
-
-        // If the cluster was lost, its replacement may already be archiving its own log to the same store. To exclude
-        // the replacement, prefer groups whose log begins before the moment to restore.
-        List<string> existing = all.FindAll(group =>
-            history.Ranges.Any(range => range.Group == group && target.Includes(range.First, range.From)));
-        List<string> candidates = existing.Count > 0 ? existing : all;
-
-        // If the choice is still open, prefer the groups whose data is about to be replaced.
-        if (candidates.Count > 1 && cluster.Length == 0
-            && candidates.Intersect(replacedGroups().Select(BackupName.ShortId)).ToList() is [_, ..] own)
-        {
-            candidates = own;
-        }
-
-        return candidates.Count > 1 && target.IsIndex ? throw Ambiguous(candidates) : candidates;
-    }
-
-    private static IOException Ambiguous(List<string> groups) =>
-        new($"there are logs of several groups: {string.Join(", ", groups)}. Choose with --cluster");
-
-    /// <summary>
-    /// Builds the manifest's list of groups. Each group's replay ends by the clock of its own leader, so the groups do
-    /// not stop at exactly the same moment. The keys of a migrating slot could then be in both groups or in neither, so
-    /// a target during a migration is refused.
-    /// </summary>
-    private static List<BackedUpGroup> Describe(List<ReplayedGroup> groups)
-    {
-        IReadOnlyList<SlotRange>[] ranges = [.. groups.Select(group =>
-            group.Topology?.Own.Ranges ?? [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)])];
-        int[][] slots = [.. ranges.Select(own =>
-            own.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Order().ToArray())];
-        int owned = slots.SelectMany(own => own).Distinct().Count();
-
-        // Refuse if a slot is marked as migrating, is owned by two groups, or is assigned but owned by no group.
-        if (ranges.Any(own => own.Any(range => range.Role != SlotRole.Stable)) || owned < slots.Sum(own => own.Length)
-            || groups.Exists(group => group.Topology?.AssignedSlotCount > owned))
-        {
-            throw new IOException(
-                "slots were migrating between groups at that time: choose a time before or after that");
-        }
-
-        return [.. groups.Select((group, i) =>
-            new BackedUpGroup(group.GroupId, SlotText.Format(slots[i]), new FileInfo(group.Path).Length))];
-    }
-
-    private ReplayedGroup Replay(History history, string group, RecoveryTarget target) =>
-        new GroupReplay(history, group, target, context, stop).Run(NewDirectory(group));
-
     private (IBackupStore Store, string Name) Write(List<ReplayedGroup> groups)
     {
         // With a node's directory as the source, the target may lie in the future.
         DateTimeOffset time = DateTimeOffset.FromUnixTimeMilliseconds(
-            Math.Min(groups[0].Time, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
-        BackupContents contents = new(time, Describe(groups));
+            Math.Min(groups.Max(group => group.Time), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
+        BackupContents contents = new(time, [.. groups.Select(group => new BackedUpGroup(
+            group.GroupId, SlotText.Format(ClusterReplay.SlotsOf(group)), new FileInfo(group.Path).Length))]);
         string name = BackupName.Create(time, groups[0].GroupId);
         List<Stream> files = [];
         try

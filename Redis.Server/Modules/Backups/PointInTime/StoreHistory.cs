@@ -10,7 +10,11 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
     private const int BackupsToOffer = 2;
 
     private readonly Dictionary<string, StoredBackup> _backups = [];
+    private readonly HashSet<string> _reported = [];
     private IReadOnlyList<string> _names = [];
+
+    /// <summary>Receives a line for each backup that might have served, but cannot be read.</summary>
+    public Action<string>? Output { get; init; }
 
     public IEnumerable<LogRange> ListRanges() => ArchiveName.ParseAll(_names = store.List()).Where(file => !file.IsBase)
         .Select(file => new LogRange($"{file}", file.Group, file.First, file.Last, file.From, file.To, () =>
@@ -31,6 +35,8 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
                 output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, output, stop))))
             .Concat(FindBackups(group, target).Take(BackupsToOffer));
 
+    public IEnumerable<ClusterFacts> ListBackedUpClusters() => new BackupCatalog(store).Clusters;
+
     public void Dispose()
     {
     }
@@ -46,11 +52,15 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             // Check the manifest first, which is cheap to read. Its start time is compared with a minute's tolerance.
             // The exact log position comes last, because reading it may mean downloading the data of all groups that
             // precede this group in the backup.
-            if (backup.Summary?.Contents is { } contents && contents.Groups.Any(saved => saved.ShortId == group)
+            if (backup.Summary?.Contents is { } contents && backup.Contains(group)
                 && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime
                 && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))
             {
                 yield return new ReplayBase(name, last.Index, last.Time, output => Extract(name, group, output));
+            }
+            else if (backup.Failure is { } failure && backup.Time <= target.MaxTime && _reported.Add(name))
+            {
+                Output?.Invoke($"skipping {name}: {failure.Message}");
             }
         }
     }

@@ -40,6 +40,13 @@ internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
         }
     }
 
+    /// <summary>Records a gap between two timestamps, unless this gap or a later one is recorded already.</summary>
+    public void AddGap(long from, long to)
+    {
+        if (to > _current.GapTo && _current.Last.Index > 0)
+            _current = _current with { Gaps = _current.Gaps + 1, GapFrom = from, GapTo = to };
+    }
+
     /// <summary>
     /// Discards a checkpoint that came from another cluster, as happens when this cluster was bootstrapped from that
     /// cluster's snapshot. This cluster's own checkpoints always precede the entry being applied, so a checkpoint at or

@@ -28,6 +28,7 @@ internal static class BackupCommands
     /// <para>DONE: records a completed backup.</para>
     /// <para>ARCHIVED term index time: records that the log has been archived up to that entry.</para>
     /// <para>GAP term index time: like ARCHIVED, but the archive lacks some earlier entries.</para>
+    /// <para>MISSING from to: records that the archive lacks the entries between two timestamps.</para>
     /// </summary>
     private static void Backup(CommandContext context, CommandArgs args)
     {
@@ -49,6 +50,15 @@ internal static class BackupCommands
                 && context.TryInteger(args[4], 0, context.Now, out long time))
             {
                 context.Archive.Advance(new LogPoint(new EntryId(term, index), time), isAfterGap: args.Is(1, "gap"u8));
+                context.Reply.Ok();
+            }
+        }
+        else if (args.Count == 4 && context.Version >= GroupVersion.ArchiveInspection && args.Is(1, "missing"u8))
+        {
+            if (context.TryInteger(args[2], 0, context.Now, out long from)
+                && context.TryInteger(args[3], from, context.Now, out long to))
+            {
+                context.Archive.AddGap(from, to);
                 context.Reply.Ok();
             }
         }

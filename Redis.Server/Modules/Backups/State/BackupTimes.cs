@@ -25,10 +25,23 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     private long _renewedAt;
     private long _lastAt;
 
+    // What this node has observed since it started. These are not replicated state, and no entry depends on them.
+    private long _beganAt;
+    private long _scheduledAt;
+
     /// <summary>
     /// When the last backup ended, by the log's timestamps, in milliseconds; 0 if none is known. Thread-safe.
     /// </summary>
     public long LastAt => Volatile.Read(ref _lastAt);
+
+    /// <summary>
+    /// When the last scheduled backup began that this node saw complete; 0 if there was none. Thread-safe.
+    /// </summary>
+    public long ScheduledAt => Volatile.Read(ref _scheduledAt);
+
+    /// <summary>Whether a node holds the lease at this time. Thread-safe.</summary>
+    public bool IsRunningAt(long time) =>
+        Volatile.Read(ref _isRunning) && time - Volatile.Read(ref _renewedAt) < LeaseMilliseconds;
 
     /// <summary>Acquires or renews the lease; false if no backup is due, or another node holds the lease.</summary>
     /// <param name="node">The node's name.</param>
@@ -41,6 +54,7 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
         if (isTaken || context.Now < due)
             return false;
 
+        _beganAt = IsRunningAt(context.Now) ? _beganAt : context.Now;
         (_node, _isRunning, _renewedAt) = (node, true, context.Now);
         return true;
     }
@@ -48,6 +62,9 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     /// <summary>Records that a backup has completed now.</summary>
     public void Done()
     {
+        if (IsRunningAt(context.Now))
+            Volatile.Write(ref _scheduledAt, _beganAt);
+
         _isRunning = false;
         Volatile.Write(ref _lastAt, context.Now);
     }

@@ -1,0 +1,218 @@
+using NUnit.Framework;
+using Raft.Core;
+using Redis.Server.Modules.Backups;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Operations.Backups;
+
+/// <summary>The archiver on simulated nodes, with a destination that is full, loses files or is not shared.</summary>
+internal sealed class SimulatedArchiveTests
+{
+    // Enough for a segment of its own.
+    private const int WriteBytes = 40_000;
+
+    private SimulatedCluster _cluster = null!;
+
+    private SimulatedStore Store => _cluster.Store;
+
+    private string GroupId => _cluster.Leader.Server.Host.Self.ClusterId;
+
+    [SetUp]
+    public void Start() => _cluster =
+        SimulatedCluster.Start(new ClusterSettings { Options = "--backup-to store --backup-archive-every 1" });
+
+    [TearDown]
+    public void Stop() => _cluster.Dispose();
+
+    [Test]
+    public void TheBudget_HoldsWithoutBackups_AcrossLeaders()
+    {
+        const int budget = 6 * WriteBytes;
+        foreach (SimulatedNode node in _cluster.Nodes)
+            node.Configure("backup-archive-max-size", $"{budget}");
+
+        for (int round = 1; round <= 5; round++)
+        {
+            Write(4);
+            Assert.That(Store.Size, Is.InRange(budget / 3, budget + WriteBytes));
+            AssertRestorable();
+            Lead((round % 3) + 1);
+        }
+
+        AssertNoAlarm();
+    }
+
+    [Test]
+    public void TheBudget_DeletesNothingBehindADamagedBackup()
+    {
+        Write(3);
+        string backup = BackUp();
+        Store.Files[backup][^1] ^= 1;
+        Write(1);
+        _cluster.Leader.Configure("backup-archive-max-size", $"{3 * WriteBytes}");
+        _cluster.RunFor(12_000);
+
+        Assert.That(Store.Size, Is.LessThan(3 * WriteBytes));
+        AssertRestorable();
+    }
+
+    [Test]
+    public void ALeaderThatDiesDuringAnUpload_CausesNoAlarm([Values(1, 3, 5)] int transfers)
+    {
+        Write(1);
+        _cluster.RunFor(2000);
+        Store.Latency = TimeSpan.FromMilliseconds(20);
+        int files = Store.Files.Count;
+        _cluster.RunUntil(() => Store.Files.Count > files);
+        _cluster.Network.Partition([1]);
+        _cluster.RunFor((transfers * 20) - 10);
+        _cluster[1].Crash();
+
+        Write(1);
+        AssertRestorable();
+        AssertNoAlarm();
+    }
+
+    [Test]
+    public void ANodeWithItsOwnDestination_IsReported_AndSoIsTheGapThatItLeaves([Values] bool isCompacted)
+    {
+        Write(1);
+        _cluster[2].Store = new SimulatedStore();
+        _cluster[2].Restart();
+        Lead(2);
+        Write(2);
+        Assert.That(_cluster[2].Call("INFO raft"), Does.Contain("raft_backup_warning:backup-to lacked entries"));
+        if (isCompacted)
+            _cluster[1].Compact();
+
+        Lead(1);
+        _cluster.RunFor(12_000);
+        AssertRestorable();
+        Assert.That(ArchiveCatalog.LatestGap(Store.Archive).HasValue, Is.EqualTo(isCompacted));
+        Assert.That(_cluster[3].Call("INFO raft"), Does.Contain($"raft_archive_gaps:{(isCompacted ? 1 : 0)}\r"));
+        if (ArchiveCatalog.LatestGap(Store.Archive) is var (from, to))
+        {
+            Assert.That(_cluster[3].Call("INFO raft"),
+                Does.Contain($"has a gap from {LogPoint.Format(from)} to {LogPoint.Format(to)}"));
+        }
+    }
+
+    [Test]
+    public void AScheduledBackupThatWentElsewhere_IsReported([Values] bool isShared)
+    {
+        Assert.That(_cluster.Leader.Call("RAFT.BACKUP BEGIN other 1000"), Is.EqualTo("1"));
+        if (isShared)
+            BackUp();
+
+        _cluster.Leader.Call("RAFT.BACKUP DONE");
+        _cluster.RunFor(2000);
+        Assert.That(_cluster.Leader.Call("INFO raft"),
+            isShared ? Does.Not.Contain("raft_backup_warning") : Does.Contain("lacks the last scheduled backup"));
+    }
+
+    [Test]
+    public void ADeletedFile_IsNoticed_AndLaterWritesAreRestorableAgain([Values(0, 1)] int file)
+    {
+        Write(3);
+        _cluster.Leader.Compact();
+        Store.Delete($"{Store.Archive[file]}");
+        _cluster.RunFor(25_000);
+
+        AssertRestorable();
+        Assert.That(_cluster.Leader.Call("INFO raft"), Does.Contain("raft_backup_warning"));
+    }
+
+    [Test]
+    public void AFullDestination_LosesItsOldestEntries_NotTheNewest()
+    {
+        Write(3);
+        string backup = BackUp();
+        Store.Capacity = Store.Size + 1000;
+        Write(2);
+
+        AssertRestorable();
+        Assert.That(Store.Files, Does.ContainKey(backup));
+    }
+
+    [Test]
+    public void ABackup_GetsTheSpaceOfTheArchive_WhichThenContinues()
+    {
+        string first = BackUp();
+        Write(3);
+        Store.Capacity = Store.Size;
+        _cluster.Leader.Call($"SET large {new string('x', 10 * WriteBytes)}");
+        _cluster.Leader.Call("DEL large key");
+        _cluster.RunFor(3000);
+        Assert.That(() => BackUp(), Throws.InstanceOf<IOException>());
+
+        string[] before = [.. Store.Files.Keys];
+        Assert.That(MakeSpace(10 * WriteBytes), Is.False, "it would not fit anyway");
+        Assert.That(Store.Files.Keys, Is.EqualTo(before));
+
+        Assert.That(MakeSpace(WriteBytes / 2), Is.True);
+        Assert.That(Store.ReadLatest(GroupId).Entries.Count(entry => entry.Payload.Length > WriteBytes), Is.EqualTo(2));
+        BackUp();
+        _cluster.RunFor(3000);
+        AssertRestorable();
+        Assert.That(Store.Files, Does.ContainKey(first));
+
+        bool MakeSpace(long size) => ArchiveEviction.MakeSpace(Store, Manifest(size), _ => { }, default);
+    }
+
+    [Test]
+    public void ReadingBackward_FetchesOnlyTheFilesOfTheRange()
+    {
+        Write(4);
+        ArchiveName second = Store.Archive[1];
+        using StoreHistory source = new(Store, default);
+        History history = new([source]);
+        int before = Store.Reads;
+
+        LogEntry[] entries = [.. history.ReadBackward(second.Group, second.From, second.To, [])];
+        Assert.That(entries.Select(entry => entry.Index),
+            Is.Ordered.Descending.And.Unique.And.Contain(second.First).And.Contain(second.Last));
+        Assert.That(Store.Reads - before, Is.EqualTo(1));
+    }
+
+    private void Write(int count)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            Assert.That(_cluster.Leader.Call($"SET key {new string('x', WriteBytes)}"), Is.EqualTo("OK"));
+            _cluster.RunFor(1500);
+        }
+    }
+
+    private void Lead(int id)
+    {
+        _cluster.Converge();
+        Assert.That(_cluster.Leader.Call($"RAFT.TRANSFER_LEADER {id}"), Is.EqualTo("OK"));
+        _cluster.RunUntil(() => _cluster[id].IsLeader);
+    }
+
+    private BackupContents Manifest(long size) =>
+        new(SimulatedTime.Start + _cluster.Now, [new BackedUpGroup(GroupId, [RestoreRun.AllSlots], size)]);
+
+    private string BackUp()
+    {
+        _cluster.Converge();
+        _cluster[3].Compact();
+        using MemoryStream snapshot = new(_cluster[3].ReadSnapshot());
+        BackupContents contents = Manifest(snapshot.Length);
+        string name = BackupName.Create(contents.Time, GroupId);
+        Store.Put(name, stream => BackupArchive.Write(stream, contents, [snapshot]), _ => { });
+        return name;
+    }
+
+    private void AssertRestorable()
+    {
+        _cluster.Leader.Call("INCR counter");
+        long last = _cluster.Leader.LastIndex;
+        _cluster.RunFor(1500);
+        (long start, List<LogEntry> entries) = Store.ReadLatest(GroupId);
+        Assert.That(start + entries.Count, Is.AtLeast(last), string.Join('\n', _cluster.Leader.Warnings));
+    }
+
+    private void AssertNoAlarm() =>
+        Assert.That(_cluster.Nodes.SelectMany(node => node.Warnings), Has.None.Contains("archive"));
+}

@@ -1,0 +1,83 @@
+using System.Security.Cryptography;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Makes space for a backup in a full store, at the expense of the cluster's log archive. Backups come first: only a
+/// new backup lets old files be deleted, so without it neither backups nor the archive would ever work again.
+/// </summary>
+internal static class ArchiveEviction
+{
+    /// <summary>An upper bound of what the manifest and the tar headers add for each group.</summary>
+    private const long OverheadBytes = 8192;
+
+    /// <summary>
+    /// Deletes archive files of about the backup's size. Returns false, and deletes nothing, if the backup would not
+    /// fit even without them. Backups, each group's newest base snapshot and other clusters' files always stay.
+    /// </summary>
+    /// <exception cref="IOException">The store has failed.</exception>
+    public static bool MakeSpace(
+        IBackupStore store, BackupContents backup, Action<string> output, CancellationToken stop)
+    {
+        (List<ArchiveName> superseded, List<ArchiveName> recent) = ([], []);
+        foreach (BackedUpGroup group in backup.Groups)
+        {
+            ArchiveInventory inventory = new(store, group.ShortId, stop);
+            inventory.Refresh();
+            ArchiveStart? start = inventory.NewestStart() is { } newest && newest.Verify() ? newest : null;
+            superseded.AddRange(inventory.Files.Where(file => start?.Supersedes(file) == true));
+            recent.AddRange(inventory.Files.Where(file => start?.Supersedes(file) != true && !file.IsBase));
+        }
+
+        // Old moments go first. The entries after the newest start go from their end, so that the rest stays usable.
+        long needed = backup.Size + (OverheadBytes * backup.Groups.Count);
+        long freed = 0;
+        List<ArchiveName> evicted = [];
+        foreach (ArchiveName file in superseded.OrderBy(file => (file.To, file.Last))
+            .Concat(recent.OrderByDescending(file => (file.To, file.Last))).TakeWhile(_ => freed < needed))
+        {
+            try
+            {
+                freed += store.SizeOf($"{file}");
+                evicted.Add(file);
+            }
+            catch (IOException)
+            {
+                // The leader may have replaced or deleted the file since the listing.
+            }
+        }
+
+        if (evicted.Count == 0 || (freed < needed && !HasSpace(store, backup.Groups[0].ShortId, needed - freed)))
+            return false;
+
+        output($"the destination is full: deleting {InfoText.HumanBytes(freed)} of the log archive, written between "
+            + $"{LogPoint.Format(evicted.Min(file => file.From))} and {LogPoint.Format(evicted.Max(file => file.To))}");
+        evicted.ForEach(file => store.Delete($"{file}"));
+        return true;
+    }
+
+    /// <summary>A storage program does not report its free space, so it is sent a file of that size.</summary>
+    private static bool HasSpace(IBackupStore store, string group, long bytes)
+    {
+        if (store.FreeBytes is { } free)
+            return free >= bytes;
+
+        string name = $"space-probe-{group}";
+        byte[] noise = RandomNumberGenerator.GetBytes(1 << 20); // in case the program compresses
+        try
+        {
+            store.Put(name, stream =>
+            {
+                for (long left = bytes; left > 0; left -= noise.Length)
+                    stream.Write(noise, 0, (int)Math.Min(left, noise.Length));
+            }, _ => { });
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+
+        store.Delete(name);
+        return true;
+    }
+}

@@ -1,0 +1,383 @@
+using System.Globalization;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>The work of <see cref="LogArchiver"/> during one term of leadership, with one destination.</summary>
+/// <remarks>
+/// The checkpoint only says that some leader stored the entries somewhere. Nodes may not share their destination, and
+/// files may be deleted. So the leader inspects the store when its term begins, and periodically: a replay must lead
+/// from the newest snapshot there to the checkpoint. It stores what is missing, and reports what it cannot replace.
+/// </remarks>
+internal sealed class ArchiveTerm : IDisposable
+{
+    /// <summary>Bytes that are copied at a time under the consensus lock.</summary>
+    private const int SliceBytes = 64 * 1024;
+
+    private const long MaxBacklogBytes = 8 << 20;
+
+    /// <summary>
+    /// The minimum number of upload intervals between two base snapshots. Without this minimum, a store that cannot
+    /// keep up would be flooded with snapshots.
+    /// </summary>
+    private const int IntervalsBetweenBases = 10;
+
+    private const int IntervalsBetweenInspections = 10;
+
+    private static readonly TimeSpan CommitTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan SnapshotPollInterval = TimeSpan.FromMilliseconds(50);
+
+    private readonly ClientServices _services;
+    private readonly ILogger _logger;
+    private readonly IBackupStore _store;
+    private readonly Func<bool> _isCurrent;
+    private readonly ArchiveWriter _writer;
+    private readonly ArchiveInventory _inventory;
+    private long _retainAfter;
+    private long? _uploadedAt;
+    private long? _baseAt;
+    private bool _isStoreFull;
+    private long _loggedGapEnd;
+    private long _lackedFilesAt;
+    private volatile bool _lacksBackup;
+
+    // When the store was last inspected, and the time of the newest backup then.
+    private (long At, long BackupTime)? _inspection;
+
+    // The budget is checked again once this much more is stored.
+    private long _bytesUntilBudgetCheck = long.MaxValue;
+    private bool _isBudgetDue;
+
+    /// <param name="services">The node.</param>
+    /// <param name="logger">Receives gaps and deletions.</param>
+    /// <param name="store">The destination.</param>
+    /// <param name="term">The term in which this node leads.</param>
+    /// <param name="isCurrent">Whether it still leads in that term, with that destination.</param>
+    /// <param name="stop">Cancels a transfer.</param>
+    public ArchiveTerm(ClientServices services, ILogger logger, IBackupStore store, long term, Func<bool> isCurrent,
+        CancellationToken stop)
+    {
+        (_services, _logger, _store, _isCurrent) = (services, logger, store, isCurrent);
+        string groupId = services.Host.Self.ClusterId;
+        _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), stop);
+        _writer = new ArchiveWriter(store, groupId, term, Checkpoint.Last, stop);
+        _writer.Stored += (file, size) =>
+        {
+            _inventory.OnStored(file, size);
+            _bytesUntilBudgetCheck -= size;
+        };
+        _retainAfter = Position.Index;
+    }
+
+    /// <summary>The last entry that is stored and verified.</summary>
+    public LogPoint Position => _writer.Position;
+
+    /// <summary>The last entry copied from the log, which may be ahead of the checkpoint. Thread-safe.</summary>
+    public long RetainAfter => Volatile.Read(ref _retainAfter);
+
+    /// <summary>Evidence that the nodes do not share their destination, or null. Thread-safe.</summary>
+    public string? Warning =>
+        _lacksBackup ? "backup-to lacks the last scheduled backup: check that all nodes share it"
+        : _services.Host.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay
+            ? "backup-to lacked entries that had been archived: check that it is mounted, and that all nodes share it"
+        : null;
+
+    /// <summary>Whether to upload now. The space that a backup has freed in a full store is left to it.</summary>
+    public bool IsDue => (HasElapsed(_uploadedAt, intervals: 1) || HasLargeBacklog())
+        && !(_isStoreFull && Backups.IsRunningAt(_services.Host.Time));
+
+    private IConsensus Consensus => _services.Host.Consensus;
+
+    private ArchiveCheckpoint Checkpoint => _services.Context.Archive.Current;
+
+    private BackupTimes Backups => _services.Context.BackupTimes;
+
+    private TimeSpan Interval => _services.Options.Backups.ArchiveEvery;
+
+    /// <summary>Stores all committed entries.</summary>
+    /// <exception cref="IOException">The store has failed.</exception>
+    public void Upload()
+    {
+        long startedAt = Platform.Timestamp;
+        if (HasElapsed(_inspection?.At, IntervalsBetweenInspections) || _inspection?.BackupTime != Backups.LastAt)
+            Inspect();
+
+        if (HasElapsed(_uploadedAt, intervals: 1))
+            CommitCheckpoint("ARCHIVED");
+
+        long through = Consensus.Read(static (server, _) => server.Cursors.Committed, 0L);
+        while (Position.Index < through && _isCurrent())
+        {
+            try
+            {
+                bool isInLog = Fill(through);
+                if (_writer.Flush())
+                    CommitCheckpoint("ARCHIVED");
+
+                if (!isInLog)
+                    ContinueFromBase();
+            }
+            catch (IOException exception) when (BackupStores.IsFull(exception))
+            {
+                _isStoreFull = true;
+                if (!MakeSpace())
+                    throw;
+            }
+        }
+
+        (_uploadedAt, _isStoreFull) = (startedAt, false);
+    }
+
+    /// <summary>
+    /// Keeps the archived log within backup-archive-max-size. Entries can only be deleted up to a snapshot, so one is
+    /// stored after each half of the budget, unless a backup has come first.
+    /// </summary>
+    /// <exception cref="IOException">The store has failed.</exception>
+    public void EnforceBudget()
+    {
+        long budget = _services.Options.Backups.ArchiveMaxSize;
+        if (budget == 0 || !(_isBudgetDue || _bytesUntilBudgetCheck < 0) || !_isCurrent())
+            return;
+
+        (_isBudgetDue, _bytesUntilBudgetCheck) = (false, budget / 8);
+        _inventory.Refresh();
+        _isBudgetDue = !_inventory.Measure(Interval / 2);
+        if (_isBudgetDue)
+            return;
+
+        // Leave half of the space to backups, and to the node itself if this is its own disk.
+        if (_store.FreeBytes is { } free)
+            budget = Math.Min(budget, (free + _inventory.LogBytesAfter(0)) / 2);
+
+        _bytesUntilBudgetCheck = budget / 8;
+        if (_inventory.LogBytesAfter(0) <= budget / 2)
+            return;
+
+        Trim();
+
+        // A snapshot that is larger than the entries that it replaces would save nothing.
+        long start = _inventory.NewestStart()?.Index ?? 0;
+        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _services.Host.LatestSnapshot.Size))
+        {
+            TakeSnapshot();
+            WriteBase(after: start);
+            _inventory.Refresh();
+            Trim();
+        }
+
+        void Trim()
+        {
+            while (_inventory.LogBytesAfter(0) > budget && _isCurrent() && _inventory.DeleteOldest() is { } oldest)
+            {
+                _logger.LogInformation("The log archive exceeded {Budget}, and now begins at {Time}",
+                    InfoText.HumanBytes(budget), LogPoint.Format(oldest.Time));
+            }
+        }
+    }
+
+    public void Dispose() => _writer.Dispose();
+
+    private bool HasElapsed(long? since, int intervals) =>
+        since is not { } timestamp || Platform.ElapsedSince(timestamp) >= Interval * intervals;
+
+    /// <summary>Compares the store with the checkpoint, and goes back to where the store's history ends.</summary>
+    private void Inspect()
+    {
+        _inspection = (Platform.Timestamp, Backups.LastAt);
+        (long scheduledAt, string? before) = (Backups.ScheduledAt, Warning);
+        long index;
+        long time;
+        try
+        {
+            _inventory.Refresh();
+            (index, time) = _inventory.Reach(Position.Index);
+        }
+        catch (IOException)
+        {
+            return; // a store need not permit listing, and the upload reports an outage
+        }
+
+        _isBudgetDue = true;
+        _lacksBackup = scheduledAt > 0 && !_inventory.HasBackupSince(scheduledAt);
+        if (index >= Position.Index)
+        {
+            if (ArchiveCatalog.LatestGap(_inventory.Files.Where(file => file.First <= Position.Index)) is { } gap)
+                ReportGap(gap.From, gap.To);
+        }
+        else if (_uploadedAt is null || !Backups.IsRunningAt(_services.Host.Time)) // it may have evicted the files
+        {
+            Volatile.Write(ref _lackedFilesAt, _services.Host.Time);
+            MoveTo(index, time);
+        }
+
+        if (Warning is { } warning && warning != before)
+            _logger.LogWarning("The log archive needs attention: {Warning}", warning);
+    }
+
+    /// <summary>
+    /// In a full store, prefers new entries to old ones. Returns false if only a backup or the operator can help.
+    /// </summary>
+    private bool MakeSpace()
+    {
+        _inventory.Refresh();
+        if (_inventory.DeleteOldest() is { } oldest)
+        {
+            _logger.LogWarning(
+                "backup-to is full, so the log archive now begins at {Time}", LogPoint.Format(oldest.Time));
+            return true;
+        }
+
+        if (_inventory.NewestStart() is not { } start || start.Index <= Position.Index || !start.Verify())
+            return false;
+
+        // Skip the entries that do not fit, since a backup has their result.
+        LogPoint before = Position;
+        MoveTo(start.Index, start.Time);
+        CommitGap(before);
+        return true;
+    }
+
+    /// <summary>
+    /// Continues after an entry that the store has. Its term is unknown if the log no longer has it, but then a base
+    /// snapshot follows, and no segment refers to the term.
+    /// </summary>
+    private void MoveTo(long index, long time)
+    {
+        Volatile.Write(ref _retainAfter, index);
+        long term = Consensus.Read((_, log) => index == log.Base.Index ? log.Base.Term
+            : index > log.Base.Index && index <= log.Last.Index ? log.TermAt(index) : 0, 0L);
+        _writer.MoveTo(new LogPoint(new EntryId(term, index), time));
+    }
+
+    /// <summary>
+    /// Whether so much is unarchived that an upload should not wait for the interval. The bytes are estimated as the
+    /// number of unarchived entries times the average size of an entry.
+    /// </summary>
+    private bool HasLargeBacklog() => Consensus.Read((server, log) =>
+        (double)(server.Cursors.Committed - _writer.Position.Index) * log.FileSize
+            / (log.Last.Index - log.Base.Index + 1)
+            > Math.Min(MaxBacklogBytes, _services.Options.Raft.LogMaxFileSize / 16), false);
+
+    /// <summary>
+    /// Adds committed entries to the writer until its archive file is full or <paramref name="through"/> is reached.
+    /// Returns false if the next entry has already been compacted away.
+    /// </summary>
+    private bool Fill(long through)
+    {
+        bool isInLog = true;
+        while (isInLog && !_writer.IsFull && _writer.NextIndex <= through)
+        {
+            // Read returns its last argument, null, if the node has stopped.
+            isInLog = Consensus.Read<bool?>((_, log) =>
+            {
+                // The payloads are pooled, and valid only under the lock.
+                int count = (int)Math.Min(through - _writer.NextIndex + 1, int.MaxValue);
+                ReadOnlySpan<LogEntry> entries = log.Slice(_writer.NextIndex, count, SliceBytes).Span;
+                foreach (ref readonly LogEntry entry in entries)
+                    _writer.Add(entry);
+
+                return !entries.IsEmpty;
+            }, null) ?? throw new OperationCanceledException();
+        }
+
+        Volatile.Write(ref _retainAfter, _writer.NextIndex - 1);
+        return isInLog;
+    }
+
+    /// <summary>Bridges entries that the log no longer has with the node's snapshot.</summary>
+    private void ContinueFromBase()
+    {
+        if (!HasElapsed(_baseAt, IntervalsBetweenBases))
+            throw new IOException("it cannot keep up with the writes, and has another gap");
+
+        LogPoint before = Position;
+        Volatile.Write(ref _retainAfter, _services.Host.LatestSnapshot.Last.Index);
+        _writer.MoveTo(WriteBase(after: before.Index));
+        _baseAt = Platform.Timestamp;
+        CommitGap(before);
+    }
+
+    /// <summary>Stores the node's snapshot unless it ends by the given index, and returns its last entry.</summary>
+    private LogPoint WriteBase(long after)
+    {
+        using Stream snapshot = _services.Host.Snapshots.OpenLatest();
+        LogPoint last = SnapshotFile.ReadPosition(snapshot).Last;
+        snapshot.Position = 0;
+        if (last.Index > after)
+            _writer.WriteBase(snapshot, last);
+
+        return last;
+    }
+
+    /// <summary>Waits for a new snapshot, but not so long that uploads are delayed. An older one serves too.</summary>
+    private void TakeSnapshot()
+    {
+        long startedAt = Platform.Timestamp;
+        Task<string?> taken = _services.Host.Snapshots.TakeAsync(keepsTail: true);
+        while (!taken.IsCompleted && _isCurrent() && !HasElapsed(startedAt, intervals: 1))
+            Platform.Sleep(SnapshotPollInterval);
+    }
+
+    /// <summary>Records that the archive skips from an entry to <see cref="Position"/>.</summary>
+    private void CommitGap(LogPoint before)
+    {
+        // GAP, which older members know too, can only describe a gap that begins at the checkpoint.
+        bool isGap = before.Index > 0;
+        if (isGap)
+            LogGap(before.Time, Position.Time);
+
+        CommitCheckpoint(isGap && before == Checkpoint.Last ? "GAP" : "ARCHIVED");
+        if (isGap)
+            ReportGap(before.Time, Position.Time);
+    }
+
+    private void ReportGap(long from, long to)
+    {
+        if (to <= Checkpoint.GapTo)
+            return;
+
+        LogGap(from, to);
+        if (_services.Host.AppliedGroupVersion >= GroupVersion.ArchiveInspection)
+            Commit("MISSING", from, to);
+    }
+
+    private void LogGap(long from, long to)
+    {
+        if (to <= _loggedGapEnd)
+            return;
+
+        _loggedGapEnd = to;
+        _logger.LogWarning("The log archive has a gap between {From} and {To}: backup-to was too slow, unavailable or "
+            + "full, or has lost files. No moment in between can be restored",
+            LogPoint.Format(from), LogPoint.Format(to));
+    }
+
+    private void CommitCheckpoint(string kind) => Commit(kind, Position.Id.Term, Position.Index, Position.Time);
+
+    /// <summary>
+    /// Proposes RAFT.BACKUP and waits for it. A failure is ignored: it only makes the next leader archive some entries
+    /// twice, or find the gap again.
+    /// </summary>
+    private void Commit(string kind, params long[] numbers)
+    {
+        string[] words = Array.ConvertAll(numbers, number => number.ToString(CultureInfo.InvariantCulture));
+        byte[] payload = RespClient.Request(["RAFT.BACKUP", kind, .. words]).ToArray();
+        object gate = new();
+        bool isDone = false;
+        if (_isCurrent() && Consensus.ProposeAsLeader(payload, _ => OnResolved()))
+        {
+            lock (gate)
+                Platform.Wait(gate, () => isDone, (int)CommitTimeout.TotalMilliseconds);
+        }
+
+        void OnResolved()
+        {
+            lock (gate)
+            {
+                isDone = true;
+                Monitor.Pulse(gate);
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>What a store's files show about one cluster.</summary>
+/// <param name="Id">The short id of one of its groups.</param>
+/// <param name="Groups">The short ids of its groups.</param>
+/// <param name="Began">The time of its oldest file that matters, in Unix milliseconds.</param>
+/// <param name="Ended">The time of its last backup or archived entry.</param>
+/// <param name="MayHaveKeys">False if nothing suggests that it has ever had a key.</param>
+/// <param name="Origins">The ids of the groups whose data it was restored from.</param>
+/// <param name="Newest">Its newest backup or moment, for messages.</param>
+internal sealed record ClusterFacts(string Id, IReadOnlySet<string> Groups, long Began, long Ended, bool MayHaveKeys,
+    IReadOnlyList<string> Origins, string Newest)
+{
+    public bool EndedBefore(ClusterFacts other) => Ended < other.Began;
+
+    /// <summary>Whether this cluster was restored from the other one, which has written nothing since.</summary>
+    public bool Succeeds(ClusterFacts other) => other.EndedBefore(this)
+        && Origins.Any(origin => other.Groups.Any(group => origin.StartsWith(group, StringComparison.Ordinal)));
+
+    public override string ToString() => $"{Id} (newest: {Newest})";
+}
+
+/// <summary>The rule by which every kind of restore chooses among the clusters that share a store.</summary>
+internal static class ClusterChoice
+{
+    /// <param name="clusters">At least one; the newest first.</param>
+    /// <param name="targetGroups">Returns the ids of the groups that are restored into.</param>
+    /// <param name="files">What is restored from, for messages.</param>
+    /// <param name="output">Receives a line for each skipped cluster.</param>
+    /// <exception cref="IOException">The choice is ambiguous; the message lists the candidates.</exception>
+    public static ClusterFacts Choose(
+        List<ClusterFacts> clusters, Func<IEnumerable<string>> targetGroups, string files, Action<string> output)
+    {
+        ClusterFacts chosen = Choose(clusters, targetGroups, files);
+        foreach (ClusterFacts other in clusters.Where(cluster => cluster != chosen))
+        {
+            output($"skipping the {files} of cluster {other.Id}" + (!other.MayHaveKeys ? ", which have no keys"
+                : chosen.Succeeds(other) ? $", which {chosen.Id} has replaced" : ""));
+        }
+
+        return chosen;
+    }
+
+    private static ClusterFacts Choose(
+        List<ClusterFacts> clusters, Func<IEnumerable<string>> targetGroups, string files)
+    {
+        // Ignore clusters without keys: a new cluster may have stored its empty state while it waited for the restore.
+        List<ClusterFacts> remaining = clusters.FindAll(cluster => cluster.MayHaveKeys);
+        if (remaining.Count <= 1)
+            return remaining.FirstOrDefault() ?? clusters[0];
+
+        HashSet<string> target = [.. targetGroups().Select(BackupName.ShortId)];
+        ClusterFacts? own = remaining.Find(cluster => cluster.Groups.Overlaps(target));
+
+        // If one cluster was restored from another, the restored cluster has the newer data, so drop the original.
+        remaining = remaining.FindAll(
+            cluster => cluster == own || !remaining.Exists(other => other != cluster && other.Succeeds(cluster)));
+        if (remaining is [var only])
+            return only;
+
+        // The target is the cluster being restored into. If another cluster's files ended before the target's began,
+        // that other cluster may have been lost, and the target may be its replacement. The operator must then choose.
+        // Otherwise use the target's own files.
+        if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
+            return own;
+
+        throw new IOException(
+            $"there are {files} of several clusters: {string.Join(", ", remaining)}. Choose with --cluster");
+    }
+}

@@ -1,0 +1,245 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Finds the cluster that a point-in-time restore means, and replays the groups that it had at that moment.
+/// </summary>
+/// <remarks>
+/// File names show only when each group wrote. Which groups form a cluster, whether it has keys, and which cluster it
+/// has replaced is replicated state. So candidates are replayed, the newest first, and <see cref="ClusterChoice"/>
+/// decides by the results.
+/// </remarks>
+/// <param name="history">The snapshots and entries.</param>
+/// <param name="target">The moment to restore.</param>
+/// <param name="replay">Replays one group, given by its short id. A repeated call costs nothing.</param>
+/// <param name="output">Receives a line for each cluster or group that is skipped.</param>
+internal sealed class ClusterReplay(
+    History history, RecoveryTarget target, Func<string, RecoveryTarget, ReplayedGroup> replay, Action<string> output)
+{
+    /// <summary>A group without slots counts as shut down if its log ends this long before the cluster's.</summary>
+    private const long RetiredAfter = 5 * TimeSpan.MillisecondsPerMinute;
+
+    /// <summary>The slots that a group owned.</summary>
+    public static int[] SlotsOf(ReplayedGroup group) => group.Topology is not { } topology
+        ? [.. Enumerable.Range(0, KeySlot.Count)]
+        : [.. topology.Own.Ranges.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1))
+            .Order()];
+
+    /// <param name="cluster">
+    /// A prefix of a group's id, or empty. If the target is a log index, it refers to this group's log.
+    /// </param>
+    /// <param name="replacedGroups">Returns the ids of the groups whose data will be replaced.</param>
+    /// <exception cref="IOException">The moment cannot be restored; the message says why.</exception>
+    public List<ReplayedGroup> Run(string cluster, Func<IEnumerable<string>> replacedGroups)
+    {
+        List<ClusterFacts> all = ListGroups(cluster);
+        HashSet<string> own = all.Count > 1 ? [.. replacedGroups().Select(BackupName.ShortId)] : [];
+        List<ClusterFacts> existing = all.FindAll(group => target.IsLatest
+            || history.Ranges.Any(range => range.Group == group.Id && target.Includes(range.First, range.From))
+            || (own.Contains(group.Id) && MayBePruned(group, all)));
+        List<ClusterFacts> groups = existing.Count > 0 ? existing : all;
+        string chosen = groups is [var only] ? only.Id : Choose(groups, own);
+        try
+        {
+            if (target.IsIndex && cluster.Length == 0 && replay(chosen, target).Topology is { Groups.Count: > 1 })
+                throw new IOException("each group has its own indexes: name the group with --cluster, or use --until");
+
+            return ReplayCluster(chosen);
+        }
+        catch (IOException exception) when (all.Count > groups.Count)
+        {
+            IEnumerable<string> later =
+                all.Except(groups).Select(group => $"{group.Id} (from {LogPoint.Format(group.Began)})");
+            throw new IOException($"{exception.Message}\nThese groups have newer logs, which begin after that moment: "
+                + string.Join(", ", later), exception);
+        }
+    }
+
+    /// <summary>
+    /// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment.
+    /// The keys of a migrating slot could then be in both groups or in neither. So no slot may be marked as migrating,
+    /// be owned by two groups, or be assigned but owned by no group.
+    /// </summary>
+    private static bool AgreeOnSlots(List<ReplayedGroup> groups)
+    {
+        int[] slots = [.. groups.SelectMany(SlotsOf)];
+        return slots.Distinct().Count() == slots.Length && groups.TrueForAll(group => group.Topology is not { } topology
+            || (topology.AssignedSlotCount <= slots.Length
+                && topology.Own.Ranges.All(range => range.Role == SlotRole.Stable)));
+    }
+
+    /// <summary>What the names of the files show about each group, the last to write first.</summary>
+    private List<ClusterFacts> ListGroups(string cluster)
+    {
+        List<ClusterFacts> groups = [];
+        foreach (IGrouping<string, LogRange> ranges in history.Ranges.GroupBy(range => range.Group)
+            .Where(ranges => BackupName.Matches(ranges.Key, cluster)))
+        {
+            long ended = ranges.Max(range => range.To);
+            groups.Add(new ClusterFacts(ranges.Key, new HashSet<string> { ranges.Key },
+                ranges.Min(range => range.From), ended, MayHaveKeys: true, [], LogPoint.Format(ended)));
+        }
+
+        // A cluster's latest state may be a backup: it may have no archive, or one that has stopped.
+        foreach (ClusterFacts backedUp in target.IsLatest ? history.BackedUpClusters : [])
+        {
+            if (backedUp.Groups.Any(group => BackupName.Matches(group, cluster)) && !groups.Exists(group =>
+                backedUp.Groups.Contains(group.Id) && (group.Ended >= backedUp.Ended || cluster.Length > 0)))
+            {
+                groups.RemoveAll(group => group.Id == backedUp.Id);
+                groups.Add(backedUp);
+            }
+        }
+
+        return groups.Count > 0
+            ? [.. groups.OrderByDescending(group => group.Ended).ThenBy(group => group.Id, StringComparer.Ordinal)]
+            : throw new IOException($"there is no {(target.IsLatest ? "backup or " : "")}archived log"
+                + (cluster.Length > 0 ? $" of cluster {cluster}" : ""));
+    }
+
+    /// <summary>
+    /// Whether the beginning of a group's log is gone, and no other group ended before it. The group may then have
+    /// existed at the moment, and must not get a neighbor's data in place of its own.
+    /// </summary>
+    private bool MayBePruned(ClusterFacts group, List<ClusterFacts> all) =>
+        !history.Ranges.Any(range => range.Group == group.Id && range.First == 1)
+        && !all.Exists(other => other.EndedBefore(group));
+
+    /// <summary>Returns a group of the cluster to restore.</summary>
+    private string Choose(List<ClusterFacts> groups, HashSet<string> own)
+    {
+        List<ClusterFacts> ownGroups = groups.FindAll(group => own.Contains(group.Id));
+        if (target.IsIndex)
+        {
+            return ownGroups is [var only] ? only.Id : throw new IOException(
+                $"there are logs of several groups: {string.Join(", ", groups)}. Choose with --cluster");
+        }
+
+        // A time in the target's own history means that history, unless the target was then an empty replacement.
+        if (!target.IsLatest && FindClusters(ownGroups, own) is [var mine]
+            && (mine.MayHaveKeys || !groups.Exists(other => other.EndedBefore(mine))))
+        {
+            return mine.Id;
+        }
+
+        return ClusterChoice.Choose(FindClusters(groups, own), () => own, "logs", output).Id;
+    }
+
+    /// <summary>Sorts groups into clusters. A group that had left its cluster is not a cluster of its own.</summary>
+    private List<ClusterFacts> FindClusters(List<ClusterFacts> groups, HashSet<string> own)
+    {
+        List<(ClusterFacts Facts, bool HasSlots)> found = [];
+        foreach (ClusterFacts group in groups)
+        {
+            if (!own.Contains(group.Id) && found.Exists(known => known.HasSlots && known.Facts.Succeeds(group)))
+                found.Add((group, false)); // it was replaced, so spare its replay
+            else if (!found.Exists(known => known.HasSlots && known.Facts.Groups.Contains(group.Id)))
+                found.Add(Examine(group, groups));
+        }
+
+        List<ClusterFacts> clusters = [];
+        foreach ((ClusterFacts facts, _) in found.OrderByDescending(one => one.HasSlots))
+        {
+            if (!clusters.Exists(known => known.Groups.Overlaps(facts.Groups)))
+                clusters.Add(facts);
+        }
+
+        // A cluster that is empty now may have been flushed. Its backups show that, unless they are another cluster's,
+        // which this group had left or not yet joined.
+        return clusters.ConvertAll(cluster => !cluster.MayHaveKeys && BackupsOf(cluster.Id) is { MayHaveKeys: true } all
+            && !clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(all.Groups))
+            ? cluster with { MayHaveKeys = true } : cluster);
+    }
+
+    /// <summary>Describes a group's cluster at the target, or at the end of its log if that is earlier.</summary>
+    private (ClusterFacts Facts, bool HasSlots) Examine(ClusterFacts group, List<ClusterFacts> groups)
+    {
+        if (TryReplay(group.Id, MomentOf(group.Id)) is not { } first)
+        {
+            return (BackupsOf(group.Id) is { } backups
+                ? group with { Groups = backups.Groups, Origins = backups.Origins } : group, false);
+        }
+
+        HashSet<string> ids = [group.Id];
+        (bool hasKeys, string[] origins) = first.ReadSummary();
+        foreach (ShardGroup member in first.Topology?.Groups ?? [])
+        {
+            string id = BackupName.ShortId(member.Id);
+            if (ids.Add(id) && member.Ranges.Count > 0)
+            {
+                (bool HasKeys, string[] Origins) other = TryReplay(id, MomentOf(id))?.ReadSummary() ?? (true, []);
+                (hasKeys, origins) = (hasKeys || other.HasKeys, [.. origins, .. other.Origins]);
+            }
+        }
+
+        bool hasSlots = SlotsOf(first).Length > 0;
+        hasKeys |= hasSlots && origins.Length > 0;
+        return (group with { Groups = ids, MayHaveKeys = hasKeys, Origins = origins }, hasSlots);
+
+        RecoveryTarget MomentOf(string id) =>
+            groups.Find(known => known.Id == id)?.Ended < target.MaxTime ? RecoveryTarget.Latest : target;
+    }
+
+    private ClusterFacts? BackupsOf(string group) =>
+        history.BackedUpClusters.Find(cluster => cluster.Groups.Contains(group));
+
+    private List<ReplayedGroup> ReplayCluster(string first)
+    {
+        List<ReplayedGroup> groups = ReplayMembers(first, target);
+        long common = groups.Min(group => group.Time);
+        if (target.IsLatest && !AgreeOnSlots(groups) && groups.Exists(group => group.Time > common))
+        {
+            output($"warning: slots moved near the end of the logs, so all groups go to {LogPoint.Format(common)}");
+            int count = groups.Count;
+            groups = ReplayMembers(first, RecoveryTarget.Until(common));
+            if (groups.Count != count)
+            {
+                throw new IOException("groups were being added, removed or restored at the end of the logs: "
+                    + $"choose a time up to {LogPoint.Format(common)}, or another cluster with --cluster");
+            }
+        }
+
+        return AgreeOnSlots(groups) ? groups : throw new IOException(
+            $"slots were migrating between groups at {LogPoint.Format(common)}: choose a time before or after that, "
+            + "or restore a backup, without --until");
+    }
+
+    /// <summary>Replays a group, and then the other groups that the replayed states list.</summary>
+    private List<ReplayedGroup> ReplayMembers(string first, RecoveryTarget moment)
+    {
+        List<ReplayedGroup> groups = [replay(first, moment)];
+        RecoveryTarget same = moment.IsIndex ? RecoveryTarget.Until(groups[0].Time) : moment;
+        HashSet<string> seen = [first];
+        for (int i = 0; i < groups.Count; i++)
+        {
+            foreach (ShardGroup other in groups[i].Topology?.Groups ?? [])
+            {
+                string id = BackupName.ShortId(other.Id);
+                if (!seen.Add(id))
+                    continue;
+
+                if (other.Ranges.Count > 0)
+                    groups.Add(replay(id, same));
+                else if (TryReplay(id, same) is { } idle && idle.Time > groups[0].Time - RetiredAfter)
+                    groups.Add(idle);
+                else
+                    output($"skipping group {id}, which had no slots, and has no log of that time");
+            }
+        }
+
+        // The order decides which of the named nodes get which slots, so it must not depend on who wrote last.
+        return [.. groups.OrderBy(group => SlotsOf(group).FirstOrDefault(KeySlot.Count))];
+    }
+
+    /// <summary>Returns null on failure. If the group turns out to be needed, its replay reports the reason.</summary>
+    private ReplayedGroup? TryReplay(string group, RecoveryTarget moment)
+    {
+        try
+        {
+            return replay(group, moment);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+}
