@@ -64,7 +64,7 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>Forces a configuration with this server as its only member, without a quorum.</summary>
-    public void RecoverAlone()
+    public void RecoverAlone(long minTerm)
     {
         if (state.Configuration.UsedIds.Count == 0)
             throw new InvalidOperationException("Only a member of a cluster can be recovered alone.");
@@ -83,7 +83,7 @@ internal sealed class Membership(RaftState state)
         foreach (Member member in state.Configuration.Members)
             alone = alone.Without(member.Id);
 
-        state.BecomeFollower(state.Term + 1, 0, "forced recovery as the only member");
+        state.BecomeFollower(Math.Max(state.Term + 1, minTerm), 0, "forced recovery as the only member");
         Append(alone.With(new Member(state.NodeId, IsVoter: true, address, state.StoreId)));
     }
 

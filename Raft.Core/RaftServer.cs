@@ -503,9 +503,13 @@ public sealed class RaftServer
     /// <exception cref="InvalidOperationException">
     /// This server belongs to no cluster, is a witness, or is installing a snapshot.
     /// </exception>
-    public void RecoverAlone()
+    public void RecoverAlone() => RecoverAlone(minTerm: 0);
+
+    /// <summary>Like <see cref="RecoverAlone()"/>, but skips the terms that the lost members may have used.</summary>
+    /// <param name="minTerm">The lowest term in which the recovered cluster continues.</param>
+    public void RecoverAlone(long minTerm)
     {
-        EnterWith(() => _membership.RecoverAlone());
+        EnterWith(() => _membership.RecoverAlone(minTerm));
         _state.NeedsSnapshot = false; // no member is left that could send a snapshot
         _election.Campaign(isTransfer: false, "forced recovery as the only member");
         FinishInput();

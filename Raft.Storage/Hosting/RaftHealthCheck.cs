@@ -7,6 +7,7 @@ namespace Raft.Storage;
 /// Checks that a node can serve a linearizable read. A stopped node is always unhealthy. A running node that cannot
 /// serve the read reports the registration's <c>failureStatus</c>. With the default status, this is a readiness check.
 /// With <see cref="HealthStatus.Degraded"/>, only a stopped node is unhealthy, which makes it a liveness check.
+/// A node that serves, but whose state a snapshot would not restore, is degraded.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 /// <param name="node">The node to check.</param>
@@ -26,7 +27,10 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         if (!node.Completion.IsCompleted
             && (IsWitness ? node.IsReady : await CanReadAsync(cancellationToken).ConfigureAwait(false)))
         {
-            return HealthCheckResult.Healthy();
+            // All nodes have the same state, so this must not take them out of service.
+            return node is RaftNode<TResult> { SnapshotLoss: { } loss }
+                ? HealthCheckResult.Degraded($"A snapshot would not restore the state, so the log grows: {loss}")
+                : HealthCheckResult.Healthy();
         }
 
         if (node.Completion.IsCompleted)

@@ -9,7 +9,7 @@ namespace Raft.Storage;
 /// diverge without noticing.
 /// </summary>
 /// <remarks>
-/// Once the leader is connected to all members and each speaks the current version, the leader makes that version the
+/// Once the leader is connected to all members, it makes the newest version that all of them speak, from 3 on, the
 /// required one and notifies the members. Every node stores the required version in its metadata file, and from then on
 /// rejects connections of older peers. An older release also refuses to open a metadata file that holds a required
 /// version. New entry formats are proposed only after this upgrade. Methods are called under the consensus lock;
@@ -51,9 +51,9 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     }
 
     /// <summary>Whether this node, or a member that it is connected to, is known to prevent the upgrade.</summary>
-    public bool IsUpgradeBlocked(ClusterConfiguration members) => Range.Announced < NodeCodec.Version
+    public bool IsUpgradeBlocked(ClusterConfiguration members, int version) => Range.Announced < version
         // ProtocolOf is 0 for a member that is not connected.
-        || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and < NodeCodec.Version);
+        || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and int spoken && spoken < version);
 
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
     /// <param name="server">This node's server.</param>
@@ -62,10 +62,10 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
     /// </param>
     public void Update(RaftServer server, bool isBootstrapping)
     {
-        if (_required < NodeCodec.Version && offered >= NodeCodec.Version && server.Role == RaftRole.Leader
-            && !isBootstrapping && AreAllCurrent(server))
+        if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping
+            && CommonVersion(server) is >= NodeCodec.EscapesVersion and int common)
         {
-            Require(NodeCodec.Version);
+            Require(common);
         }
 
         if (_required == 0)
@@ -97,8 +97,9 @@ internal sealed class ClusterProtocol(int offered, INodeNetwork network, ILogger
         logger.LogInformation("All members speak protocol {Version}; older releases are refused from now on", version);
     }
 
-    private bool AreAllCurrent(RaftServer server) => server.Configuration.Members.All(
-        member => member.Id == server.NodeId || network.ProtocolOf(member.Id) >= NodeCodec.Version);
+    private int CommonVersion(RaftServer server) => server.Configuration.Members
+        .Where(member => member.Id != server.NodeId).Select(member => network.ProtocolOf(member.Id))
+        .Append(offered).Min();
 }
 
 /// <summary>The protocol versions of a node.</summary>

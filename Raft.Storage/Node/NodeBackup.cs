@@ -73,9 +73,10 @@ internal static class NodeBackup
         RaftSnapshot taken = NodeSnapshot.Read(
             backup, "the backup", clusterId: null, out Stream state, out NodeSnapshotContent content);
 
-        // The new cluster starts in term 1 at the backup's index, with this node as node 1 and its only voter.
+        // The new cluster starts at the backup's index, with this node as node 1 and its only voter.
         string clusterId = ReplicaFiles.NewClusterId();
-        EntryId last = new(1, taken.Id.Last.Index);
+        EntryId last = new(
+            RestoredTerms.After(taken.Id.Last.Term, options.TimeProvider, options.Version), taken.Id.Last.Index);
         ClusterConfiguration alone = ClusterConfiguration.Empty.With(
             new Member(1, true, options.Address, files.Identity.StoreId));
         using (SnapshotStream file = files.Snapshots.Create(last))
@@ -85,6 +86,8 @@ internal static class NodeBackup
         }
 
         files.SaveTermAndVote(last.Term, votedFor: 0);
+        if (RestoredTerms.FirstVersion(last.Term) > 0)
+            files.RequireProtocol(NodeCodec.TypedVersion);
 
         // Save the identity last, so that an interrupted restore does not look like a member's directory.
         files.SaveIdentity(clusterId, nodeId: 1, isFounding: true);

@@ -66,7 +66,7 @@ internal static class NodeCodec
     /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
     /// <see cref="ClusterProtocol"/> decides which versions are accepted.
     /// </summary>
-    public const int Version = EscapesVersion;
+    public const int Version = TypedVersion;
 
     /// <summary>
     /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
@@ -87,6 +87,9 @@ internal static class NodeCodec
 
     /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
     public const int RolesVersion = 3;
+
+    /// <summary>Release 0.4.0: new kinds of <see cref="TypedEntry"/>, and <see cref="RestoredTerms"/>.</summary>
+    public const int TypedVersion = 4;
 
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;

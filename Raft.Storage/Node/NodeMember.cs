@@ -88,8 +88,10 @@ internal sealed class NodeMember
     /// escaped with an extra header (<see cref="TokenEntry.Escape"/>), which members with an older protocol do not
     /// understand.
     /// </summary>
-    public bool ForbidsEscapes => !_protocol.AllowsEscapes
-        && Inspect(server => _protocol.IsUpgradeBlocked(server.Configuration), false);
+    public bool ForbidsEscapes => IsUpgradeBlocked(NodeCodec.EscapesVersion);
+
+    /// <inheritdoc cref="INodeBound{TResult}.NeedsUpgrade"/>
+    public Func<ReadOnlySpan<byte>, bool>? NeedsTypedVersion { get; set; }
 
     /// <summary>
     /// Whether the state is as recent as before the restart or, on a new member, as the cluster's when it joined. A
@@ -166,8 +168,8 @@ internal sealed class NodeMember
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within
     /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>. The result NotLeader means
-    /// "retry later". It is returned while this node awaits a snapshot. It is also returned for an escaped payload if
-    /// the cluster's protocol does not allow escapes yet.
+    /// "retry later". It is returned while this node awaits a snapshot. It is also returned for an entry whose form
+    /// the cluster's protocol does not allow yet.
     /// </summary>
     /// <param name="server">The server that the callback was given.</param>
     /// <param name="payload">The entry. The caller must not modify it afterwards.</param>
@@ -175,8 +177,12 @@ internal sealed class NodeMember
     public ProposeResult Propose(RaftServer server, byte[] payload, Request request) =>
         TokenEntry.PayloadLength(payload) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
         : server.NeedsSnapshot ? ProposeResult.NotLeader // if the snapshot covered the entry, its result would be lost
-        : _protocol.AllowsEscapes || !TokenEntry.IsEscaped(payload) ? AppendOrForward(server, payload, request)
+        : IsUnderstoodByAll(payload) ? AppendOrForward(server, payload, request)
         : ProposeResult.NotLeader;
+
+    /// <summary>Whether a member is known to keep the cluster below a protocol version.</summary>
+    public bool IsUpgradeBlocked(int version) => Protocol.Required < version
+        && Inspect(server => _protocol.IsUpgradeBlocked(server.Configuration, version), false);
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
     public void UpdateProtocol() => Step(server => _protocol.Update(server, IsBootstrapping));
@@ -337,6 +343,10 @@ internal sealed class NodeMember
         return _hasRecovered = _recoveryIndex > 0
             && _loop.AppliedIndex >= Math.Min(_recoveryIndex, server.Cursors.Last);
     }
+
+    private bool IsUnderstoodByAll(byte[] entry) => Protocol.Required >= NodeCodec.TypedVersion
+        || ((_protocol.AllowsEscapes || !TokenEntry.IsEscaped(entry))
+            && NeedsTypedVersion?.Invoke(entry.AsSpan(^TokenEntry.PayloadLength(entry)..)) != true);
 
     private ProposeResult AppendOrForward(RaftServer server, byte[] payload, Request request)
     {

@@ -52,7 +52,7 @@ public static class RaftNode
 
     /// <summary>
     /// Restores a backup as the first node of a new cluster. Then start that node with the same options, and the others
-    /// with empty directories.
+    /// with empty directories. Terms and dictionary versions jump above those of the old cluster.
     /// </summary>
     /// <param name="options">The node's settings. Its directory must be empty.</param>
     /// <param name="backup">What <see cref="RaftNode{TResult}.BackupAsync"/> wrote. If it cannot seek, such as the
@@ -101,6 +101,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal RaftNode(RaftNodeOptions options, IStateMachine<TResult> stateMachine)
     {
+        (stateMachine as INodeBound<TResult>)?.Reset();
         _options = options;
         _stateMachine = options.Role == MemberRole.Witness ? new WitnessStateMachine<TResult>() : stateMachine;
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
@@ -112,6 +113,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
             _loop.Snapshots, _logger, digests);
+        _member.NeedsTypedVersion = _stateMachine is INodeBound<TResult> bound ? bound.NeedsUpgrade : null;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
         _membership = new NodeMembership(
@@ -166,6 +168,18 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal TimeProvider TimeProvider => _options.TimeProvider;
 
+    internal ILogger Logger => _logger;
+
+    /// <summary>How long a watch trusts the absence of changes.</summary>
+    internal TimeSpan WatchTimeout =>
+        TimeSpan.FromMilliseconds(Math.Clamp(_options.Timeout.TotalMilliseconds, 100, int.MaxValue));
+
+    /// <inheritdoc cref="INodeBound{TResult}.SnapshotLoss"/>
+    internal string? SnapshotLoss => (_stateMachine as INodeBound<TResult>)?.SnapshotLoss;
+
+    /// <summary>Whether the node is disposed of, and none of its threads still runs the state machine.</summary>
+    internal bool HasReleasedStateMachine { get; private set; }
+
     /// <summary>
     /// Completes at the first call that needs a running node. If the node runs under the .NET generic host,
     /// <c>HostedNode</c> opens it at that point, without waiting for its own StartAsync to be called.
@@ -183,7 +197,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="Exception">The state machine refused the entry with this exception
     /// (<see cref="IStateMachine{TResult}.IsRefusal"/>).</exception>
     public Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, CancellationToken cancellationToken = default) =>
-        ProposeEntryAsync(payload, token: null, cancellationToken);
+        RefuseUnreadable(payload) ?? ProposeEntryAsync(payload, token: null, cancellationToken);
 
     /// <summary>
     /// Proposes an entry idempotently. Within ten minutes, all attempts with the same token, on any node, apply the
@@ -199,7 +213,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">This call did nothing.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The entry may be applied. Retry with the same token.</exception>
     public Task<TResult> ProposeAsync(ReadOnlyMemory<byte> payload, Guid token, CancellationToken cancellationToken) =>
-        ProposeEntryAsync(payload, token, cancellationToken);
+        RefuseUnreadable(payload) ?? ProposeEntryAsync(payload, token, cancellationToken);
 
     /// <summary>
     /// Reads the state machine linearizably, on any node: the function sees every entry that any node acknowledged
@@ -371,7 +385,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 {
                     isMember = true;
                     _member.Replica.Digests.WarnIfDiverged();
-                    server.RecoverAlone();
+                    server.RecoverAlone(
+                        RestoredTerms.After(_member.State.Term, TimeProvider, _member.Protocol.Required));
                 });
             }
 
@@ -503,6 +518,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
             ReplicaFiles files = _options.OpenFiles();
             _member.Replica.Open(files);
+
+            // A member has data to serve, so it starts and reports the fault.
+            if (!files.IsMember)
+                (_stateMachine as INodeBound<TResult>)?.CheckInitialState();
+
             _loop.Open(files);
 
             // The callback tells whether the state machine is still in its initial state.
@@ -526,7 +546,21 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         await _stop.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private Task<TResult> ProposeEntryAsync(
+    /// <summary>Keeps bytes out of the log at which a typed state machine would stop all nodes.</summary>
+    private Task<TResult>? RefuseUnreadable(ReadOnlyMemory<byte> payload)
+    {
+        try
+        {
+            (_stateMachine as INodeBound<TResult>)?.CheckPayload(payload);
+            return null;
+        }
+        catch (Exception exception)
+        {
+            return Task.FromException<TResult>(exception);
+        }
+    }
+
+    internal Task<TResult> ProposeEntryAsync(
         ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation) => _meter.IsObserved
             ? MeasureProposalAsync(payload, token, cancellation) : QueueProposalAsync(payload, token, cancellation);
 
@@ -694,6 +728,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         ReplicaFiles files = _member.Replica.Files!;
         _member.Replica.OpenLog().Statistics.Measured = _meter.RecordSync;
+        _loop.PrepareReplay(files);
         _member.IsBootstrapping = files.Identity.IsFounding;
         _member.Start();
         _logger.LogInformation(
@@ -706,6 +741,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private void Close()
     {
         _member.Replica.Dispose();
+        HasReleasedStateMachine = !WasAbandoned;
         _watchers.Close("the node has stopped");
         _meter.Dispose();
         _idleHeartbeats.Dispose();

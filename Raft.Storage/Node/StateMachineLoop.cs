@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
@@ -19,7 +20,11 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// </summary>
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
 {
+    // The state machines to which an earlier node of this process has applied entries.
+    private static readonly ConditionalWeakTable<object, object?> Used = [];
+
     private readonly IStateMachine<TResult> _machine;
+    private readonly INodeBound<TResult>? _typed;
     // The results of entries that have an idempotency token, so that a retry gets the first result.
     private readonly TokenResults<TResult> _results;
     // Null unless the state machine keeps its state in a database of its own.
@@ -29,6 +34,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     private readonly ILogger _logger;
     private readonly TimeSpan _stopTimeout;
     private readonly Action<LogEntry>? _observer;
+    private RefusalRecord? _refusals;
     private volatile bool _isStopped;
     private volatile bool _isAbandoned;
 
@@ -38,6 +44,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
             SharedThreads.StateMachines)
     {
         _machine = machine;
+        _typed = machine as INodeBound<TResult>;
         _watchers = watchers;
         _results = new TokenResults<TResult>(machine as IResultFormat<TResult>);
         _skippedEntries = [.. options.SkippedEntries];
@@ -65,6 +72,20 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
     {
         _durable?.Open(files);
         HasKeptState = _durable?.CheckpointIndex > 0;
+    }
+
+    /// <summary>Called before the first entry. A state machine with a database of its own replays nothing.</summary>
+    public void PrepareReplay(ReplicaFiles files)
+    {
+        _refusals = _durable is null ? new RefusalRecord(files) : null;
+
+        // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
+        if (Used.TryGetValue(_machine, out _) && !files.Snapshots.Exists)
+        {
+            _logger.LogWarning(
+                "An earlier node has used this {Type}, and the log is applied to it again. Give each node a new one",
+                _machine.GetType().Name);
+        }
     }
 
     public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
@@ -129,6 +150,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         JoinUnlessStuck();
         Replica.Snapshots.JoinWriter();
         _durable?.Dispose();
+        if (AppliedIndex > 0 && _durable is null && _typed is null && _machine is not NoState)
+            Used.AddOrUpdate(_machine, null);
+
+        if (!_isAbandoned && !IsDiverged)
+            _refusals?.Save(AppliedIndex, _logger);
     }
 
     /// <summary>Stops the loop, and completes all unfinished requests as lost (outcome unknown).</summary>
@@ -169,6 +195,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         else if (_skippedEntries.Contains(entry.Index))
         {
             _logger.LogWarning("Entry {Entry} is passed over", entry.Id);
+            _typed?.OnSkipped(entry);
+            _refusals?.OnSkipped(entry.Index);
             SetApplied(entry.Id, entry.Time);
             waiter?.Lose();
         }
@@ -177,6 +205,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
             try
             {
                 ApplyByMachine(entry, waiter);
+            }
+            catch (LostResultException exception)
+            {
+                SetApplied(entry.Id, entry.Time);
+                waiter?.Fail(exception);
             }
             catch (Exception exception)
             {
@@ -225,6 +258,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
         catch (Exception exception) when (_machine.IsRefusal(exception))
         {
+            _refusals?.OnRefused(entry.Index, exception);
             if (hasToken)
                 _durable?.AddResult(entry.Index, result: null);
 
@@ -240,7 +274,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         }
 
         SetApplied(entry.Id, entry.Time);
-        _watchers.Publish(unwrapped, result);
-        waiter?.Complete(result);
+        if (_watchers.Count > 0)
+            _watchers.Publish(unwrapped, Detach(result));
+
+        waiter?.Complete(Detach(result));
     }
+
+    private TResult Detach(TResult result) => _typed is null ? result : _typed.Detach(result);
 }

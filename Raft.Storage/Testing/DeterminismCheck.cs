@@ -41,6 +41,9 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
             if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
+            if (!node.Completion.IsFaulted && !node.WasAbandoned)
+                _failure ??= FindLoss(machine);
+
             // WasAbandoned: the node stopped while its state machine was still running.
             if (node.Completion.IsFaulted || node.WasAbandoned)
                 _cannotReplay = true;
@@ -65,6 +68,13 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
 
     private static Action<Stream>? CaptureDigest(IStateMachine<TResult> machine) =>
         machine.CaptureDigest() ?? (machine as INodeBound<TResult>)?.CaptureTestDigest();
+
+    /// <summary>Compares a typed state with its restored copy, which finds what a digest of its JSON cannot.</summary>
+    private static string? FindLoss(IStateMachine<TResult> machine) =>
+        Describe((machine as INodeBound<TResult>)?.FindSnapshotLoss());
+
+    private static string? Describe(string? loss) =>
+        loss is null ? null : $"a snapshot would not restore the state: {loss.TrimEnd('.')}";
 
     private static UInt128? DigestOf(IStateMachine<TResult> machine) =>
         CaptureDigest(machine) is { } write ? StateMachineDigests<TResult>.Hash(write) : null;
@@ -100,7 +110,11 @@ internal sealed class DeterminismCheck<TResult>(Func<int, IStateMachine<TResult>
         foreach (FinalState state in _states.OrderBy(state => state.Index))
         {
             while (entries.Count > 0 && entries.Peek().Index <= state.Index)
+            {
                 Apply(replayed, entries.Dequeue());
+                if (Describe((replayed as INodeBound<TResult>)?.SnapshotLoss) is { } loss)
+                    return loss;
+            }
 
             if (state.Version == replayed.DigestVersion && DigestOf(replayed) is { } digest && digest != state.Digest)
                 return $"at entry {state.Index} the state of node {state.Node} differs from a replay of the log";

@@ -14,12 +14,13 @@ internal sealed record DictionaryChange(string Key, byte[]? Value, long Version)
 /// user's code.
 /// </summary>
 /// <param name="Items">The latest change of each existing key, in ordinal order of the keys.</param>
-/// <param name="History">The latest changes, with consecutive versions up to <paramref name="Version"/>.</param>
+/// <param name="History">The latest changes. Their versions are consecutive, except after a restore.</param>
 /// <param name="HistoryBytes">The size of the keys and values in the history.</param>
-/// <param name="Version">The number of changes so far.</param>
+/// <param name="Version">The version of the latest change.</param>
+/// <param name="HistoryBase">The version before the first change of the history.</param>
 internal sealed record DictionaryState(
     ImmutableSortedSet<DictionaryChange> Items, ImmutableList<DictionaryChange> History, long HistoryBytes,
-    long Version)
+    long Version, long HistoryBase = 0)
 {
     /// <summary>The expected version of an unconditional command.</summary>
     public const long AnyVersion = -1;
@@ -37,6 +38,9 @@ internal sealed record DictionaryState(
     private const byte RemoveKind = 2;
     private const int HeaderSize = 13;
     private const byte SnapshotFormat = 1;
+
+    private static readonly Comparer<DictionaryChange> ByVersion =
+        Comparer<DictionaryChange>.Create(static (a, b) => a.Version.CompareTo(b.Version));
 
     /// <summary>Encodes a command's header and key. For Set, the caller appends the value.</summary>
     public static byte[] Command(string key, long expectedVersion, bool removes)
@@ -58,7 +62,19 @@ internal sealed record DictionaryState(
 
         // Read the items that are older than the history, then replay the history. See Write.
         DictionaryState older = Empty with { Items = Empty.Items.Union(ReadChanges(reader)) };
-        return ReadChanges(reader).Aggregate(older, static (state, change) => state.With(change));
+        DictionaryState all = ReadChanges(reader).Aggregate(older, static (state, change) => state.With(change));
+        return all.History.IsEmpty ? all : all with { HistoryBase = all.History[0].Version - 1 };
+    }
+
+    /// <summary>Returns a command's key, and its length in bytes.</summary>
+    /// <exception cref="InvalidDataException">The bytes are not a valid command.</exception>
+    /// <exception cref="ArgumentException">The key is not UTF-8.</exception>
+    public static string KeyOf(ReadOnlySpan<byte> command, out int length)
+    {
+        length = command.Length < HeaderSize ? -1 : BinaryPrimitives.ReadInt32LittleEndian(command[9..]);
+        return length < 0 || length > command.Length - HeaderSize || command[0] is not (SetKind or RemoveKind)
+            ? throw new InvalidDataException("The entry was not proposed by a RaftDictionary.")
+            : StrictUtf8.Encoding.GetString(command.Slice(HeaderSize, length));
     }
 
     public DictionaryChange? Find(string key) =>
@@ -74,30 +90,27 @@ internal sealed record DictionaryState(
         }
     }
 
-    /// <summary>The changes after a version; null if the history no longer has them all.</summary>
-    public IEnumerable<DictionaryChange>? ChangesAfter(long version) => Version - version > History.Count
-        ? null : History.GetRange(History.Count - (int)(Version - version), (int)(Version - version));
+    /// <summary>The changes after a version; null if the history no longer has that version, or never had.</summary>
+    public IEnumerable<DictionaryChange>? ChangesAfter(long version) => version == HistoryBase ? History
+        : History.BinarySearch(new DictionaryChange("", null, version), ByVersion) is >= 0 and int index
+            ? History.GetRange(index + 1, History.Count - index - 1) : null;
 
     /// <summary>
     /// Returns the next state, or this one if the command's condition fails or it has nothing to remove.
     /// </summary>
     /// <exception cref="InvalidDataException">The bytes are not a valid command.</exception>
     /// <exception cref="ArgumentException">The key is not UTF-8.</exception>
-    public DictionaryState Apply(ReadOnlySpan<byte> command)
+    public DictionaryState Apply(ReadOnlySpan<byte> command, long term = 0)
     {
-        int keyLength = command.Length < HeaderSize ? -1 : BinaryPrimitives.ReadInt32LittleEndian(command[9..]);
-        if (keyLength < 0 || keyLength > command.Length - HeaderSize || command[0] is not (SetKind or RemoveKind))
-            throw new InvalidDataException("The entry was not proposed by a RaftDictionary.");
-
+        string key = KeyOf(command, out int keyLength);
         long expected = BinaryPrimitives.ReadInt64LittleEndian(command[1..]);
-        string key = StrictUtf8.Encoding.GetString(command.Slice(HeaderSize, keyLength));
         long current = Find(key)?.Version ?? 0; // 0 if the key is absent
         bool removes = command[0] == RemoveKind;
         if ((expected != AnyVersion && expected != current) || (removes && current == 0))
             return this;
 
         byte[]? value = removes ? null : command[(HeaderSize + keyLength)..].ToArray();
-        return With(new DictionaryChange(key, value, Version + 1));
+        return With(new DictionaryChange(key, value, Math.Max(Version + 1, RestoredTerms.FirstVersion(term))));
     }
 
     /// <summary>
@@ -108,7 +121,7 @@ internal sealed record DictionaryState(
     {
         using BinaryWriter writer = new(snapshot, StrictUtf8.Encoding, leaveOpen: true);
         writer.Write(SnapshotFormat);
-        WriteChanges(writer, [.. Items.Where(item => item.Version <= Version - History.Count)]);
+        WriteChanges(writer, [.. Items.Where(item => item.Version <= HistoryBase)]);
         WriteChanges(writer, History);
     }
 
@@ -139,13 +152,15 @@ internal sealed record DictionaryState(
     {
         ImmutableList<DictionaryChange> history = History.Add(change);
         long bytes = HistoryBytes + SizeOf(change);
+        long before = HistoryBase;
 
         // Always keep the latest change, because restoring a snapshot takes the dictionary's version from it.
         while (history.Count > MaxHistoryCount || (bytes > MaxHistoryBytes && history.Count > 1))
-            (history, bytes) = (history.RemoveAt(0), bytes - SizeOf(history[0]));
+            (history, bytes, before) = (history.RemoveAt(0), bytes - SizeOf(history[0]), history[0].Version);
 
         // The set compares only keys, so this removes the key's previous change.
         ImmutableSortedSet<DictionaryChange> others = Items.Remove(change);
-        return new DictionaryState(change.Value is null ? others : others.Add(change), history, bytes, change.Version);
+        return new DictionaryState(
+            change.Value is null ? others : others.Add(change), history, bytes, change.Version, before);
     }
 }

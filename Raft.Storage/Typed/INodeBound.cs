@@ -1,3 +1,5 @@
+using Raft.Core;
+
 namespace Raft.Storage;
 
 /// <summary>
@@ -6,6 +8,35 @@ namespace Raft.Storage;
 /// </summary>
 internal interface INodeBound<TResult>
 {
+    /// <summary>What a snapshot would lose, as last seen; null if nothing. Read by any thread.</summary>
+    string? SnapshotLoss => null;
+
+    /// <summary>Returns to the initial state if an earlier node has used the instance. Called before Bind.</summary>
+    /// <exception cref="InvalidOperationException">That node still runs, or the state cannot be reset.</exception>
+    void Reset();
+
+    /// <summary>Called before a node with an empty directory starts. Throws if the state cannot be stored.</summary>
+    void CheckInitialState()
+    {
+    }
+
+    /// <summary>Throws if bytes that were proposed directly to the node would stop it.</summary>
+    void CheckPayload(ReadOnlyMemory<byte> payload);
+
+    /// <summary>Whether an entry has to wait until all members speak <see cref="NodeCodec.TypedVersion"/>.</summary>
+    bool NeedsUpgrade(ReadOnlySpan<byte> payload) => false;
+
+    /// <summary>Called in place of Apply for one of the <see cref="RaftNodeOptions.SkippedEntries"/>.</summary>
+    void OnSkipped(in LogEntry entry)
+    {
+    }
+
+    /// <summary>Returns a result that may leave the apply loop.</summary>
+    TResult Detach(TResult result) => result;
+
+    /// <summary>Tries out a snapshot, and describes what it would lose; null if nothing.</summary>
+    string? FindSnapshotLoss() => null;
+
     /// <summary>Called when the node is created, before any entry is applied.</summary>
     void Bind(RaftNode<TResult> node);
 
@@ -14,6 +45,17 @@ internal interface INodeBound<TResult>
     /// provides no regular digest. It need only be comparable within one process. Null if there is none.
     /// </summary>
     Action<Stream>? CaptureTestDigest() => null;
+
+    /// <summary>Throws if a state machine's previous node may still call it.</summary>
+    static void EnsureReleased(object stateMachine, RaftNode<TResult>? previous)
+    {
+        if (previous is { HasReleasedStateMachine: false })
+        {
+            throw new InvalidOperationException(
+                $"This {stateMachine.GetType().DisplayName()} is in use by another node. Dispose of that node first, "
+                + "or give each node a new instance.");
+        }
+    }
 
     /// <summary>Creates the exception for a state machine that is used before <see cref="Bind"/>.</summary>
     static InvalidOperationException Unbound(object stateMachine) => new(

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
 using System.Text.Json;
 using Raft.Core;
 
@@ -14,10 +15,19 @@ namespace Raft.Storage;
 /// copy.</typeparam>
 public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<long>
 {
-    private readonly IRaftSerializer _serializer;
+    private readonly ValueCodec<TValue> _values;
     private readonly ChangeSignal _changed = new();
     private volatile DictionaryState _state = DictionaryState.Empty;
     private volatile RaftNode<long>? _node;
+
+    /// <summary>
+    /// Creates an empty dictionary with the default JSON options. A trimmed program can use it for strings, bytes and
+    /// common numbers; for other values it has to pass the options of its own context.
+    /// </summary>
+    public RaftDictionary()
+        : this(BuiltInJson.Fallback)
+    {
+    }
 
     /// <summary>Creates an empty dictionary whose values are serialized by System.Text.Json.</summary>
     /// <param name="json">The options of a <see cref="System.Text.Json.Serialization.JsonSerializerContext"/>, or
@@ -33,7 +43,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public RaftDictionary(IRaftSerializer serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        _serializer = serializer;
+        _values = new ValueCodec<TValue>(serializer);
     }
 
     private RaftNode<long> Node => _node ?? throw INodeBound<long>.Unbound(this);
@@ -64,6 +74,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     /// <param name="value">The new value.</param>
     /// <param name="cancellationToken">Cancels the wait. The value may still be set.</param>
     /// <returns>The key's new version.</returns>
+    /// <exception cref="SerializationException">The value would not be read back as it is.</exception>
     public Task<long> SetAsync(string key, TValue value, CancellationToken cancellationToken = default) =>
         ProposeSetAsync(key, value, DictionaryState.AnyVersion, cancellationToken);
 
@@ -92,7 +103,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         ArgumentNullException.ThrowIfNull(key);
         ArgumentOutOfRangeException.ThrowIfNegative(expectedVersion ?? 0, nameof(expectedVersion));
         byte[] command = DictionaryState.Command(key, expectedVersion ?? DictionaryState.AnyVersion, removes: true);
-        return await Node.ProposeAsync(command, cancellationToken).ConfigureAwait(false) != 0;
+        return await Node.ProposeEntryAsync(command, token: null, cancellationToken).ConfigureAwait(false) != 0;
     }
 
     /// <summary>
@@ -104,8 +115,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     /// <param name="afterVersion">The stream begins after this version. Null: it begins with the existing
     /// items.</param>
     /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
-    /// <exception cref="RaftWatchEndedException">The node has stopped, or the next change is no longer kept. In the
-    /// second case, watch again without a version.</exception>
+    /// <exception cref="RaftWatchEndedException">The node has stopped or is cut off from the majority: resume on
+    /// another. Or the version is no longer kept, or was lost in a restore: watch again without a version.</exception>
     public async IAsyncEnumerable<RaftDictionaryItem<TValue>> WatchAsync(
         string prefix = "", long? afterVersion = null,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
@@ -138,10 +149,21 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         _ = node.Completion.ContinueWith(_ => _changed.Notify(), TaskScheduler.Default);
     }
 
+    void INodeBound<long>.Reset()
+    {
+        INodeBound<long>.EnsureReleased(this, _node);
+        _state = DictionaryState.Empty;
+    }
+
+    void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => DictionaryState.KeyOf(payload.Span, out _);
+
+    // Proposals are checked, so an unreadable entry was acknowledged by another state machine, and must not be skipped.
+    bool IStateMachine<long>.IsRefusal(Exception exception) => false;
+
     // The result is the version of the change, or 0 if nothing has changed.
     long IStateMachine<long>.Apply(in LogEntry entry)
     {
-        DictionaryState next = _state.Apply(entry.Payload.Span);
+        DictionaryState next = _state.Apply(entry.Payload.Span, entry.Id.Term);
         if (next.Version == _state.Version)
             return 0;
 
@@ -159,7 +181,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     private static IEnumerable<DictionaryChange> ChangesAfter(DictionaryState state, long version, string prefix) =>
         state.ChangesAfter(version)?.Where(change => change.Key.StartsWith(prefix, StringComparison.Ordinal))
-        ?? throw new RaftWatchEndedException($"the changes after version {version} are no longer kept");
+        ?? throw new RaftWatchEndedException(
+            $"the changes after version {version} are no longer kept, or that version was lost in a restore");
 
     private Task<DictionaryState> ReadAsync(CancellationToken cancellation) =>
         Node.ReadAsync(() => _state, cancellation);
@@ -168,7 +191,14 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     {
         ArgumentNullException.ThrowIfNull(key);
         byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
-        return Node.ProposeAsync(_serializer.ToBytes(value, header), cancellation);
+        try
+        {
+            return Node.ProposeEntryAsync(_values.Encode(value, header), token: null, cancellation);
+        }
+        catch (SerializationException exception)
+        {
+            return Task.FromException<long>(exception);
+        }
     }
 
     private async Task<DictionaryState> NextStateAsync(long version, CancellationToken cancellation)
@@ -183,7 +213,25 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
             if (Node.Completion.IsCompleted)
                 throw new RaftWatchEndedException("the node has stopped");
 
-            await changed.WaitAsync(cancellation).ConfigureAwait(false);
+            await changed.WaitAsync(Node.WatchTimeout, Node.TimeProvider, cancellation)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellation.ThrowIfCancellationRequested();
+            if (!changed.IsCompleted)
+                await ConfirmSilenceAsync(cancellation).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Only a linearizable read tells a quiet dictionary from a node that misses its changes.</summary>
+    private async Task ConfirmSilenceAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            await ReadAsync(cancellation).ConfigureAwait(false);
+        }
+        catch (Exception exception) when (exception is RaftUnavailableException or ObjectDisposedException)
+        {
+            throw new RaftWatchEndedException(Node.Completion.IsCompleted
+                ? "the node has stopped" : "the node is cut off from the majority, and may miss changes");
         }
     }
 
@@ -194,6 +242,6 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     }
 
     private RaftDictionaryItem<TValue> Decode(DictionaryChange change) => new(
-        change.Key, change.Value is null ? default! : _serializer.FromBytes<TValue>(change.Value), change.Version,
+        change.Key, change.Value is null ? default! : _values.Decode(change.Value), change.Version,
         IsRemoved: change.Value is null);
 }

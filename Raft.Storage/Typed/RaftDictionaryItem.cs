@@ -5,7 +5,8 @@ namespace Raft.Storage;
 /// <param name="Key">The key.</param>
 /// <param name="Value">A copy of the value; the type's default if the key was removed.</param>
 /// <param name="Version">
-/// The sequence number of the change. One counter, starting at 1, numbers the changes of all keys.
+/// The sequence number of the change. One counter, starting at 1, numbers the changes of all keys. It jumps ahead
+/// when a backup is restored.
 /// </param>
 /// <param name="IsRemoved">
 /// Whether the change removed the key. Such items appear only when you watch the dictionary for changes.

@@ -1,5 +1,7 @@
 using System.Runtime.Serialization;
 using System.Text.Json;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 
 namespace Raft.Storage;
@@ -9,16 +11,13 @@ namespace Raft.Storage;
 /// instance to a node, and call <see cref="ProposeAsync(TCommand, CancellationToken)"/> and <see cref="ReadAsync"/> on
 /// any thread. Entries, snapshots and the results of idempotent proposals are serialized for you.
 /// </summary>
-/// <typeparam name="TState">All replicated state. Whatever the serializer omits is lost at a restart.</typeparam>
+/// <typeparam name="TState">All replicated state. Mark a cache in it with [JsonIgnore].</typeparam>
 /// <typeparam name="TCommand">A change to the state.</typeparam>
 /// <typeparam name="TResult">The result of a command.</typeparam>
 public abstract class RaftStateMachine<TState, TCommand, TResult>
     : IStateMachine<TResult>, IResultFormat<TResult>, INodeBound<TResult>
 {
-    // Stored formats. An entry is either the byte CommandKind followed by the command, or the single byte TickKind,
-    // which fires the earliest due timer. A snapshot is the byte SnapshotFormat, then the timers, then the state.
-    private const byte CommandKind = 1;
-    private const byte TickKind = 2;
+    // A snapshot is this byte, then the timers, then the state. TypedEntry describes the entries.
     private const byte SnapshotFormat = 1;
 
     // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for a
@@ -27,10 +26,20 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private const int MaxMutableDigestBytes = 1024 * 1024;
 
     private readonly IRaftSerializer _serializer;
+    private readonly ValueCodec<TState> _states;
+    private readonly StateVerifier<TState> _verifier;
+    private readonly CommandCodec<TCommand> _commands;
+    private readonly ResultCodec<TResult> _results;
     private readonly ReplicatedTimers _timers = new();
     private volatile RaftNode<TResult>? _node;
     private bool _areTimersRunning;
     private LogEntry? _entry;
+    private byte[]? _initialState;
+    private string? _initialLoss;
+    private bool _isUsed;
+
+    // The latest failure to read a committed command. It is never a refusal, since another build has read the command.
+    private Exception? _unreadable;
 
     // A refusal is an exception from Apply that fails only the current proposal, instead of stopping the node. This
     // field holds the latest refusal that this base class itself has thrown. That exception is treated as a refusal
@@ -55,6 +64,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         ArgumentNullException.ThrowIfNull(serializer);
         State = initial;
         _serializer = serializer;
+        _states = new ValueCodec<TState>(serializer, initial);
+        _verifier = new StateVerifier<TState>(_states, () => IsStateImmutable, () => Logger);
+        _commands = new CommandCodec<TCommand>(serializer);
+        _results = new ResultCodec<TResult>(serializer, () => Logger);
     }
 
     /// <summary>The replicated state. Change it only in <see cref="Apply"/>.</summary>
@@ -80,6 +93,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     long IStateMachine<TResult>.DigestVersion => DigestVersion;
 
+    string? INodeBound<TResult>.SnapshotLoss => _verifier.Loss;
+
+    private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
+
     private RaftNode<TResult> Node => _node ?? throw INodeBound<TResult>.Unbound(this);
 
     /// <summary>
@@ -89,9 +106,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <param name="command">Serialized before the method returns.</param>
     /// <param name="cancellationToken">Cancels the wait. The command may still be applied.</param>
     /// <returns>The result of <see cref="Apply"/> on this node, once a majority has the command on disk.</returns>
-    /// <exception cref="SerializationException">The command could not be deserialized, so it was refused.</exception>
+    /// <exception cref="SerializationException">The command would not arrive as it is; nothing was done.</exception>
     public Task<TResult> ProposeAsync(TCommand command, CancellationToken cancellationToken = default) =>
-        Node.ProposeAsync(Encode(command), cancellationToken);
+        ProposeCommandAsync(command, token: null, cancellationToken);
 
     /// <summary>
     /// Proposes a command idempotently: for ten minutes, retries with the same token on any node apply it once, and
@@ -101,7 +118,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <param name="token">Identifies the command, such as a <see cref="Guid.NewGuid"/>.</param>
     /// <param name="cancellationToken">Cancels the wait. The command may still be applied.</param>
     public Task<TResult> ProposeAsync(TCommand command, Guid token, CancellationToken cancellationToken = default) =>
-        Node.ProposeAsync(Encode(command), token, cancellationToken);
+        ProposeCommandAsync(command, token, cancellationToken);
 
     /// <summary>Reads the state linearizably, on any node (<see cref="RaftNode{TResult}.ReadAsync"/>).</summary>
     /// <typeparam name="T">The type of the value read.</typeparam>
@@ -128,7 +145,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <see cref="Entry"/>. It never runs concurrently with itself or with a read.
     /// </summary>
     /// <param name="command">A proposed command, or the command of a timer that fires; never null.</param>
-    /// <returns>The result for the proposer.</returns>
+    /// <returns>The result. The proposer gets a copy, so it may be an object of the state.</returns>
     protected abstract TResult Apply(TCommand command);
 
     /// <inheritdoc cref="IStateMachine{TResult}.IsRefusal"/>
@@ -181,13 +198,24 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <param name="delay">Counted from the time of the current entry, in whole milliseconds.</param>
     /// <param name="command">Passed to <see cref="Apply"/> when the timer fires.</param>
     /// <exception cref="ArgumentException">The delay is negative, or the name is not valid Unicode.</exception>
+    /// <exception cref="SerializationException">The command would not be read back as it is.</exception>
     protected void SetTimer(string name, TimeSpan delay, TCommand command)
     {
         long now = Entry.Time;
         ArgumentOutOfRangeException.ThrowIfLessThan(delay, TimeSpan.Zero);
         ArgumentNullException.ThrowIfNull(command);
         _ = StrictUtf8.Encoding.GetByteCount(name); // throws if a snapshot could not restore the name
-        _timers.Set(name, now, (long)Math.Ceiling(delay.TotalMilliseconds), _serializer.ToBytes(command));
+        byte[] bytes = _commands.EncodeTimer(command, out string? loss);
+        if (loss is not null)
+        {
+            // Release 0.3.0 has set such timers, and its entries must keep their effect.
+            if (TypedEntry.NeedsUpgrade(Entry.Payload.Span))
+                throw new SerializationException($"The command of the timer '{name}' cannot be stored: {loss}");
+
+            Logger.LogError("The command of the timer '{Timer}' loses data: {Loss}", name, loss);
+        }
+
+        _timers.Set(name, now, (long)Math.Ceiling(delay.TotalMilliseconds), bytes);
         RunTimers();
     }
 
@@ -202,18 +230,60 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     void INodeBound<TResult>.Bind(RaftNode<TResult> node) => (_node, _areTimersRunning) = (node, false);
 
+    void INodeBound<TResult>.Reset()
+    {
+        INodeBound<TResult>.EnsureReleased(this, _node);
+        if (_node is null)
+        {
+            _initialState = _verifier.SaveInitial(State, out _initialLoss);
+        }
+        else if (_isUsed)
+        {
+            State = _states.Decode(_initialState ?? throw new InvalidOperationException(
+                $"This {GetType().DisplayName()} has the state of an earlier node. Give each node a new instance."));
+            _timers.Clear();
+        }
+    }
+
+    void INodeBound<TResult>.CheckInitialState()
+    {
+        if (_initialLoss is not null && _states.Json is not null)
+            throw new SerializationException($"The state cannot be stored: {_initialLoss}");
+    }
+
+    void INodeBound<TResult>.CheckPayload(ReadOnlyMemory<byte> payload)
+    {
+        if (!TypedEntry.IsTick(payload.Span))
+            _commands.Decode(payload);
+    }
+
+    bool INodeBound<TResult>.NeedsUpgrade(ReadOnlySpan<byte> payload) => TypedEntry.NeedsUpgrade(payload);
+
+    void INodeBound<TResult>.OnSkipped(in LogEntry entry)
+    {
+        if (entry.Payload.Span is [TypedEntry.Tick] && _timers.Fire(entry.Time) is { } timer)
+            Logger.LogWarning("The timer '{Timer}' is dropped with entry {Entry}", timer.Name, entry.Id);
+    }
+
+    TResult INodeBound<TResult>.Detach(TResult result) => IsStateImmutable ? result : _results.Detach(result);
+
+    string? INodeBound<TResult>.FindSnapshotLoss() => _isUsed ? _verifier.FindLoss(State) : null;
+
     TResult IStateMachine<TResult>.Apply(in LogEntry entry)
     {
-        TCommand command = Decode(entry.Payload.Span switch
-        {
-            [CommandKind, ..] => entry.Payload[1..],
-            [TickKind] => _timers.Fire(entry.Time) ?? throw Refuse(new InvalidOperationException("No timer is due.")),
-            _ => throw Refuse(new SerializationException($"The entry was not proposed by a {GetType().Name}.")),
-        });
-        _entry = entry;
+        TCommand command = Decode(entry, out string? timer);
+        (_entry, _isUsed) = (entry, true);
         try
         {
-            return Apply(command);
+            TResult result = Apply(command);
+            _verifier.OnApplied(State);
+            return result;
+        }
+        catch (Exception exception) when (timer is not null)
+        {
+            // No proposer gets this exception.
+            Logger.LogWarning(exception, "The command of the timer '{Timer}' failed at entry {Entry}", timer, entry.Id);
+            throw;
         }
         finally
         {
@@ -221,7 +291,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
     }
 
-    bool IStateMachine<TResult>.IsRefusal(Exception exception) => exception == _ownRefusal || IsRefusal(exception);
+    bool IStateMachine<TResult>.IsRefusal(Exception exception) =>
+        exception == _ownRefusal || (exception != _unreadable && IsRefusal(exception));
 
     Action<Stream>? IStateMachine<TResult>.Capture() => IsStateImmutable ? CaptureSnapshot() : null;
 
@@ -229,7 +300,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         CaptureDigest() is { } writeState ? _timers.Capture() + writeState : null;
 
     Action<Stream>? INodeBound<TResult>.CaptureTestDigest() =>
-        CaptureJsonDigest() is { } writeState ? _timers.Capture() + writeState : null;
+        _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.Json!.TryWritePublic(State) is { } json
+            ? _timers.Capture() + (digest => JsonDigest.Write(json, digest)) : null;
 
     void IStateMachine<TResult>.Save(Stream snapshot) => CaptureSnapshot()(snapshot);
 
@@ -238,37 +310,47 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         if (snapshot.ReadByte() != SnapshotFormat)
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
+        _isUsed = true;
         _timers.Restore(snapshot);
-        State = _serializer.Deserialize<TState>(new StreamSlice(
+        State = _states.Serializer.Deserialize<TState>(new StreamSlice(
             snapshot, snapshot.Position, snapshot.Length - snapshot.Position));
         RunTimers();
     }
 
-    byte[] IResultFormat<TResult>.Write(TResult result) => _serializer.ToBytes(result);
+    byte[] IResultFormat<TResult>.Write(TResult result) =>
+        _results.Write(result, mayMarkAsLost: _node?.Member.Protocol.Required >= NodeCodec.TypedVersion);
 
-    TResult IResultFormat<TResult>.Read(ReadOnlySpan<byte> bytes) => _serializer.FromBytes<TResult>(bytes.ToArray());
+    TResult IResultFormat<TResult>.Read(ReadOnlySpan<byte> bytes) => _results.Read(bytes);
 
-    private byte[] Encode(TCommand command)
-    {
-        ArgumentNullException.ThrowIfNull(command);
-        return _serializer.ToBytes(command, [CommandKind]);
-    }
-
-    /// <summary>
-    /// Deserializes a command, and turns a failure into a refusal of the entry. Every node fails on the same bytes, so
-    /// treating the failure as fatal would stop the whole cluster.
-    /// </summary>
-    private TCommand Decode(ReadOnlyMemory<byte> bytes)
+    private Task<TResult> ProposeCommandAsync(TCommand command, Guid? token, CancellationToken cancellation)
     {
         try
         {
-            return _serializer.FromBytes<TCommand>(bytes) ?? throw new InvalidDataException("It is null.");
+            return Node.ProposeEntryAsync(_commands.Encode(command, Node.Member), token, cancellation);
         }
-        catch (Exception exception) when (exception is not (OutOfMemoryException or FileNotFoundException))
+        catch (SerializationException exception)
         {
-            // The filter excludes faults of this node alone: lack of memory, or a missing assembly.
-            throw Refuse(
-                new SerializationException($"The command cannot be deserialized: {exception.Message}", exception));
+            return Task.FromException<TResult>(exception);
+        }
+    }
+
+    /// <summary>Reads an entry's command. For a tick, it removes the due timer and reads that timer's.</summary>
+    private TCommand Decode(in LogEntry entry, out string? timer)
+    {
+        timer = null;
+        try
+        {
+            if (!TypedEntry.IsTick(entry.Payload.Span))
+                return _commands.Decode(entry.Payload);
+
+            (timer, byte[] command) =
+                _timers.Fire(entry.Time) ?? throw Refuse(new InvalidOperationException("No timer is due."));
+            return _commands.Decode(entry.Payload.Span, command);
+        }
+        catch (SerializationException exception)
+        {
+            _unreadable = exception;
+            throw;
         }
     }
 
@@ -282,7 +364,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         {
             snapshot.WriteByte(SnapshotFormat);
             writeTimers(snapshot);
-            _serializer.Serialize(snapshot, state);
+            _verifier.Write(state, snapshot);
         };
     }
 
@@ -296,7 +378,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         if (!_areTimersRunning && _timers.Count > 0 && _node is { } node)
         {
             _areTimersRunning = true;
-            _ = Task.Run(() => _timers.RunAsync(node, new[] { TickKind }));
+            _ = Task.Run(() => _timers.RunAsync(node));
         }
     }
 }

@@ -62,11 +62,23 @@ internal sealed class ReplicatedTimers
             return _byName.Remove(name, out Timer? timer) && _byDueTime.Remove(timer);
     }
 
-    /// <summary>Applies a tick: removes the earliest due timer and returns its command. Null if none is due.</summary>
-    public byte[]? Fire(long entryTime)
+    /// <summary>Applies a tick: removes the earliest due timer and returns it. Null if none is due.</summary>
+    public (string Name, byte[] Command)? Fire(long entryTime)
     {
         lock (_lock)
-            return _byDueTime.Min is { } timer && timer.Due <= entryTime && Cancel(timer.Name) ? timer.Command : null;
+        {
+            return _byDueTime.Min is { } timer && timer.Due <= entryTime && Cancel(timer.Name)
+                ? (timer.Name, timer.Command) : null;
+        }
+    }
+
+    public void Clear()
+    {
+        lock (_lock)
+        {
+            _byName.Clear();
+            _byDueTime.Clear();
+        }
     }
 
     /// <summary>Returns a function that writes the timers as they are now, in the order in which they fire.</summary>
@@ -95,8 +107,7 @@ internal sealed class ReplicatedTimers
         using BinaryReader reader = new(snapshot, Encoding.UTF8, leaveOpen: true);
         lock (_lock)
         {
-            _byName.Clear();
-            _byDueTime.Clear();
+            Clear();
 
             // With an entry time of 0, the delay is the saved due time.
             for (int left = reader.ReadInt32(); left > 0; left--)
@@ -105,7 +116,7 @@ internal sealed class ReplicatedTimers
     }
 
     /// <summary>Proposes ticks whenever the node is the leader, until the node stops.</summary>
-    public async Task RunAsync<TResult>(RaftNode<TResult> node, ReadOnlyMemory<byte> tick)
+    public async Task RunAsync<TResult>(RaftNode<TResult> node)
     {
         while (!node.Completion.IsCompleted)
         {
@@ -116,6 +127,7 @@ internal sealed class ReplicatedTimers
                 (int due, TimeSpan sleep) = FindDue(node.Member.Time);
                 if (due > 0)
                 {
+                    ReadOnlyMemory<byte> tick = new[] { TickKind(node.Member) };
                     await Task.WhenAll(node.ProposeEach(Enumerable.Repeat(tick, due))).ConfigureAwait(false);
                 }
                 else
@@ -130,6 +142,15 @@ internal sealed class ReplicatedTimers
                 await Task.Delay(RetryPause).ConfigureAwait(false);
             }
         }
+    }
+
+    private static byte TickKind(NodeMember member)
+    {
+        // A timer that stops the nodes fires right after each election, before the periodic check of the protocol.
+        if (member.Protocol.Required < NodeCodec.TypedVersion)
+            member.UpdateProtocol();
+
+        return member.Protocol.Required < NodeCodec.TypedVersion ? TypedEntry.PlainTick : TypedEntry.Tick;
     }
 
     /// <summary>Returns the number of timers that are due, and how long to sleep if there are none.</summary>

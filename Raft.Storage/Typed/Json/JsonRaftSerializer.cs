@@ -43,6 +43,12 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     /// </summary>
     public bool HasNoReferences => _options.ReferenceHandler is null;
 
+    /// <summary>Whether to do only what Native AOT allows; set by tests.</summary>
+    public bool IsNative { get; init; }
+
+    /// <summary>Creates the serializer that also carries what these options drop from a type.</summary>
+    public JsonFormat Extend(Type type, object? initial) => new(_options, type, initial, IsNative);
+
     public void Serialize<T>(Stream destination, T value) =>
         JsonSerializer.Serialize(destination, value, TypeInfo<T>());
 

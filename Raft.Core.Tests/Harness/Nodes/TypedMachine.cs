@@ -1,0 +1,34 @@
+using System.Text.Json;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Harness;
+
+/// <summary>A typed state machine whose Apply is a function.</summary>
+internal sealed class TypedMachine<TState, TCommand, TResult>(
+    TState initial, Func<TypedMachine<TState, TCommand, TResult>, TCommand, TResult> apply,
+    IRaftSerializer? serializer = null)
+    : RaftStateMachine<TState, TCommand, TResult>(
+        initial, serializer ?? new JsonRaftSerializer(JsonSerializerOptions.Default))
+{
+    public TState Current
+    {
+        get => State;
+        set => State = value;
+    }
+
+    /// <summary>Sets a timer that is due at once.</summary>
+    public TResult Schedule(TCommand command)
+    {
+        SetTimer("soon", TimeSpan.Zero, command);
+        return default!;
+    }
+
+    public byte[] Save()
+    {
+        using MemoryStream snapshot = new();
+        ((IStateMachine<TResult>)this).Save(snapshot);
+        return snapshot.ToArray();
+    }
+
+    protected override TResult Apply(TCommand command) => apply(this, command);
+}

@@ -1,0 +1,372 @@
+using System.Formats.Tar;
+using System.IO.Compression;
+using System.Runtime.Serialization;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using NUnit.Framework;
+using NUnit.Framework.Constraints;
+using Raft.Storage;
+using static Raft.Core.Tests.Storage.Typed.Shapes;
+using Counter = Raft.Core.Tests.Harness.TypedMachine<int, int, int>;
+
+namespace Raft.Core.Tests.Storage.Typed;
+
+/// <summary>Typed state machines and dictionaries lose nothing at restarts, restores and changes of the code.</summary>
+public sealed class TypedSafetyTests
+{
+    private RaftNodeOptions _options = null!;
+
+    private LogLines Log => (LogLines)_options.LoggerFactory;
+
+    [SetUp]
+    public void SetUp() => _options = new RaftNodeOptions
+    {
+        Directory = "/raft",
+        Address = "node:1",
+        Members = ["node:1"],
+        Disk = new MemoryDisk(),
+        LoggerFactory = new LogLines(),
+    };
+
+    [Test]
+    public async Task ATuple_ArrivesAsCommandAndAsStoredResult()
+    {
+        TypedMachine<int, (string, int), (string, int)> echo = new(0, (_, command) => command);
+        await using RaftNode<(string, int)> node = await StartAsync(echo);
+        Guid token = Guid.NewGuid();
+        Assert.That(await echo.ProposeAsync(("a", 1), token), Is.EqualTo(("a", 1)));
+        Assert.That(await echo.ProposeAsync(("b", 2), token), Is.EqualTo(("a", 1)));
+    }
+
+    [Test]
+    public async Task ADictionaryValue_ArrivesOrIsRefused()
+    {
+        RaftDictionary<(int, Figure)> map = new();
+        await using RaftNode<long> node = await StartAsync(map);
+        await map.SetAsync("k", (1, new Figure()));
+        Assert.That(() => map.SetAsync("k", (2, new Circle(5))), Refused("JsonDerivedType(typeof(Circle)"));
+        Assert.That((await map.GetAsync("k"))!.Value, Is.EqualTo((1, new Figure())));
+    }
+
+    [Test]
+    public async Task ACommandThatWouldChange_IsRefusedAlsoForATimer()
+    {
+        TypedMachine<int, Figure, int> machine = new(0, (self, _) => self.Schedule(new Circle(1)));
+        await using RaftNode<int> node = await StartUpgradedAsync(machine);
+        Assert.That(() => machine.ProposeAsync(new Circle(1)), Refused("The value cannot be stored"));
+        Assert.That(() => machine.ProposeAsync(new Figure()), Refused("timer 'soon'"));
+    }
+
+    [Test]
+    public async Task AMixedCluster_TakesOnlyCommandsThatRelease030Reads()
+    {
+        _options = _options with { Version = NodeCodec.EscapesVersion };
+        TypedMachine<int, GetOnlySet, int> machine = new(0, (_, command) => command.Items.Count);
+        await using RaftNode<int> node = await StartAsync(machine);
+        Assert.That(await machine.ProposeAsync(new GetOnlySet()), Is.Zero);
+        Assert.That(() => machine.ProposeAsync(new GetOnlySet { Items = { 1 } }), Refused("all members are upgraded"));
+        Assert.That(await node.ProposeAsync("\u0001{\"Items\":[1]}"u8.ToArray()), Is.Zero, "as 0.3.0 applies it");
+    }
+
+    [Test]
+    public async Task AStateThatWouldBeLost_KeepsItsLogAndIsReported()
+    {
+        TypedMachine<Figure, int, Figure> machine = new(
+            new Figure(), (self, radius) => self.Current = radius > 0 ? new Circle(radius) : new Figure());
+        await using (RaftNode<Figure> first = await StartAsync(machine))
+        {
+            await machine.ProposeAsync(5);
+            await Log.SeenAsync("would not restore the state");
+            Assert.That(await first.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("Circle"));
+            Assert.That(() => first.BackupAsync(Stream.Null), Throws.InstanceOf<IOException>());
+            Assert.That(await HealthAsync(first), Is.EqualTo(HealthStatus.Degraded));
+        }
+
+        await using RaftNode<Figure> node = await StartAsync(machine);
+        Assert.That(await machine.ReadAsync(state => state), Is.EqualTo(new Circle(5)));
+        await machine.ProposeAsync(0);
+        Assert.That(await node.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Is.Null);
+        Assert.That(await HealthAsync(node), Is.EqualTo(HealthStatus.Healthy));
+
+        // A busy machine may fail the check's read, which says nothing about the state.
+        static async Task<HealthStatus> HealthAsync(RaftNode<Figure> node)
+        {
+            RaftHealthCheck<Figure> check = new(node);
+            HealthCheckContext context = new() { Registration = new("raft", check, null, null) };
+            return await TestCluster.OnceAvailableAsync(async () =>
+                (await check.CheckHealthAsync(context)).Status is not HealthStatus.Unhealthy and var status
+                    ? status : throw new RaftUnavailableException("The read was slow."));
+        }
+    }
+
+    [Test]
+    public async Task AResult_IsACopyForTheCallerAndForWatchers()
+    {
+        TypedMachine<Account, int, Account> machine = new(new Account(), (self, amount) =>
+        {
+            self.Current.Balance += amount;
+            return self.Current;
+        });
+        await using RaftNode<Account> node = await StartAsync(machine);
+        IAsyncEnumerable<AppliedEntry<Account>> watch = node.Watch();
+        (await machine.ProposeAsync(1)).Balance = -5;
+        Assert.That((await machine.ProposeAsync(1)).Balance, Is.EqualTo(2));
+        Assert.That((await watch.FirstAsync()).Result.Balance, Is.EqualTo(1));
+    }
+
+    [Test]
+    public async Task AResultThatCannotBeStored_FailsOnlyTheRetry()
+    {
+        TypedMachine<int, int, Figure> machine = new(0, (self, _) => new Circle(++self.Current));
+        await using RaftNode<Figure> node = await StartUpgradedAsync(machine);
+        Guid token = Guid.NewGuid();
+        Assert.That(await machine.ProposeAsync(0, token), Is.EqualTo(new Circle(1)));
+        Assert.That(() => machine.ProposeAsync(0, token), Refused("was applied earlier"));
+        Assert.That(await machine.ProposeAsync(0), Is.EqualTo(new Circle(2)));
+    }
+
+    [Test]
+    public async Task ANewBuild_StopsAtACommandThatItWouldDrop()
+    {
+        Counter counter = Limited(10);
+        await using (await StartAsync(counter))
+        {
+            Assert.That(() => counter.ProposeAsync(11), Throws.ArgumentException);
+            await counter.ProposeAsync(5);
+        }
+
+        Assert.That((await FailureAsync(new TypedMachine<int, Circle, int>(0, (_, _) => 0))).Message,
+            Does.Contain("cannot be deserialized as Circle"));
+        Assert.That((await FailureAsync(new RaftDictionary<int>())).Message, Does.Contain("not proposed by"));
+        Assert.That((await FailureAsync(Limited(1))).Message, Does.Contain("applied before the restart"));
+        await using RaftNode<int> node = await StartAsync(counter = Limited(10));
+        Assert.That(await counter.ReadAsync(sum => sum), Is.EqualTo(5));
+    }
+
+    [Test]
+    public async Task AnInstance_ServesOneNodeAtATimeAndStartsAfresh()
+    {
+        Counter counter = Limited(10);
+        RaftDictionary<int> map = new();
+        RaftNodeOptions other = _options with { Disk = new MemoryDisk() };
+        for (int start = 1; start <= 3; start++)
+        {
+            await using RaftNode<int> node = await StartAsync(counter);
+            await using RaftNode<long> mapNode = await StartAsync(map, other);
+            Assert.That(() => StartAsync(counter), Throws.InvalidOperationException.With.Message.Contains("in use"));
+            Assert.That(await counter.ProposeAsync(1), Is.EqualTo(start));
+            Assert.That(await map.SetAsync("k", 0), Is.EqualTo(start));
+        }
+    }
+
+    [Test]
+    public async Task ASkippedTick_DropsItsTimer()
+    {
+        Counter machine = new(0, (self, divisor) => divisor == 1 ? self.Schedule(0) : 10 / divisor);
+        await using (RaftNode<int> first = await StartAsync(machine))
+        {
+            await machine.ProposeAsync(1);
+            await TestCluster.UntilAsync(() => first.Completion.IsFaulted);
+        }
+
+        _options = _options with { SkippedEntries = [(await FailureAsync(machine)).Index] };
+        await using RaftNode<int> node = await StartAsync(machine);
+        await Log.SeenAsync("The timer 'soon' is dropped");
+        Assert.That(await machine.ProposeAsync(2), Is.EqualTo(5));
+    }
+
+    [Test]
+    public async Task ARefusedTimer_IsLogged()
+    {
+        Counter machine = new(0, (self, command) => command == 1 ? self.Schedule(0) : throw new FormatException());
+        await using RaftNode<int> node = await StartAsync(machine);
+        await machine.ProposeAsync(1);
+        await Log.SeenAsync("The command of the timer 'soon' failed");
+        Assert.That(await machine.ReadAsync(state => state), Is.Zero);
+    }
+
+    [Test]
+    public async Task AWatch_OutlastsSilenceButEndsOnACutOffNode()
+    {
+        ManualTime time = new();
+        RaftDictionary<int>[] maps = new RaftDictionary<int>[3];
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, node => maps[node] = new RaftDictionary<int>(), options => options with
+            {
+                TimeProvider = time,
+                Timeout = TimeSpan.FromSeconds(2),
+                Raft = options.Raft with { ElectionTimeout = TimeSpan.FromSeconds(10) },
+            });
+        int follower = (await cluster.LeaderAsync() + 1) % 3;
+        await maps[follower].SetAsync("k", 1);
+        IAsyncEnumerator<RaftDictionaryItem<int>> watch = maps[follower].WatchAsync().GetAsyncEnumerator();
+        await watch.MoveNextAsync();
+        Task next = watch.MoveNextAsync().AsTask();
+        for (int step = 0; step < 50; step++)
+        {
+            time.Advance(TimeSpan.FromMilliseconds(100));
+            await maps[follower].GetAsync("k");
+        }
+
+        Assert.That(next.IsCompleted, Is.False);
+        cluster.Isolate(follower);
+        await TestCluster.UntilAsync(() =>
+        {
+            time.Advance(TimeSpan.FromMilliseconds(500));
+            return next.IsCompleted;
+        });
+        Assert.That(() => next, Throws.InstanceOf<RaftWatchEndedException>().With.Message.Contains("cut off"));
+    }
+
+    [Test]
+    public async Task ARestore_ReusesNoTermOrVersionOfAnEarlierCluster()
+    {
+        ManualTime time = new();
+        RaftDictionary<string> map = new();
+        using MemoryStream backup = new();
+        long term, lost;
+        await using (RaftNode<long> old = await StartAsync(map))
+        {
+            await map.SetAsync("k", "saved");
+            await old.BackupAsync(backup);
+            (lost, term) = (await map.SetAsync("k", "lost"), old.Status!.Term);
+        }
+
+        for (int restore = 0; restore < 2; restore++)
+        {
+            time.Advance(TimeSpan.FromSeconds(1));
+            _options = _options with { Disk = new MemoryDisk() };
+            await RaftNode.RestoreAsync(_options with { TimeProvider = time }, backup);
+            long version;
+            await using (RaftNode<long> first = await StartAsync(map))
+            {
+                Assert.That((await first.LeadAsync()).Term, Is.GreaterThan(term));
+                Assert.That(version = await map.SetAsync("k", "new"), Is.GreaterThan(lost));
+                Assert.That(await first.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Is.Null);
+            }
+
+            await using RaftNode<long> node = await StartAsync(map);
+            Assert.That(await map.TrySetAsync("k", "stale", lost), Is.Null);
+            Assert.That(async () => await map.WatchAsync("", lost).FirstAsync(),
+                Throws.InstanceOf<RaftWatchEndedException>());
+            Assert.That((await map.WatchAsync("", 1).FirstAsync()).Version, Is.EqualTo(version));
+            Assert.That(await map.SetAsync("other", ""), Is.EqualTo(version + 1));
+            (lost, term) = (version, node.Status!.Term);
+        }
+    }
+
+    [Test]
+    public async Task AForcedRecovery_ReusesNoVersionOfTheLostNodes()
+    {
+        RaftDictionary<int>[] maps = new RaftDictionary<int>[3];
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, node => maps[node] = new RaftDictionary<int>(),
+            options => options with { DigestInterval = TimeSpan.Zero }); // the nodes end with different histories
+        int leader = await cluster.LeaderAsync();
+        int survivor = (leader + 1) % 3;
+        await TestCluster.UntilAsync(() => cluster[survivor].Member.Protocol.Required == NodeCodec.Version);
+        cluster.Isolate(survivor);
+        long lost = await maps[leader].SetAsync("k", 1);
+        await cluster[survivor].RecoverAloneAsync();
+        Assert.That(await maps[survivor].SetAsync("k", 2), Is.GreaterThan(lost));
+    }
+
+    [Test]
+    public async Task AReusedStateMachineOfBytes_IsReported()
+    {
+        TestCounters counters = new();
+        await using (RaftNode<long> first = await StartAsync(counters))
+            await first.ProposeAsync(TestCounters.Add(1, 1));
+
+        await using RaftNode<long> second = await StartAsync(counters);
+        Assert.That(Log.Lines, Has.One.Contains("An earlier node has used this TestCounters"));
+    }
+
+    [Test]
+    public void TheComparersOfTheInitialState_AreRestored()
+    {
+        TypedMachine<Tuple<HashSet<string>>, int, int> nested =
+            new(new(new(StringComparer.OrdinalIgnoreCase) { "A" }), (_, _) => 0);
+        TypedMachine<SortedSet<string>, int, int> root = new(new(StringComparer.Ordinal) { "a", "B" }, (_, _) => 0);
+        ((IStateMachine<int>)nested).Restore(new MemoryStream(nested.Save()));
+        ((IStateMachine<int>)root).Restore(new MemoryStream(root.Save()));
+        Assert.That(nested.Current.Item1.Comparer, Is.SameAs(StringComparer.OrdinalIgnoreCase));
+        Assert.That(root.Current.Comparer, Is.SameAs(StringComparer.Ordinal));
+    }
+
+    [Test]
+    public async Task AHost_CreatesADictionaryByItself([Values(null, "named")] string? name)
+    {
+        using TemporaryDirectory directory = new();
+        string[] addresses = TestCluster.FreeAddresses(1);
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddRaftNode<RaftDictionary<string>, long>(name).Configure(
+            raft => (raft.Directory, raft.Address, raft.Members) = (directory.Path, addresses[0], [addresses[0]]));
+        using IHost host = builder.Build();
+        await host.StartAsync();
+        RaftDictionary<string> map = host.Services.GetRequiredKeyedService<RaftDictionary<string>>(name);
+        Assert.That(await map.SetAsync("k", "v"), Is.EqualTo(1));
+        await host.StopAsync();
+    }
+
+    /// <summary>The archive's README.txt describes the data.</summary>
+    [Test]
+    public async Task TheDirectoriesOfRelease030_OpenWhole()
+    {
+        using TemporaryDirectory directory = new();
+        string archive = Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Releases", "b567e63b.tar.gz");
+        await using (GZipStream tar = new(File.OpenRead(archive), CompressionMode.Decompress))
+            await TarFile.ExtractToDirectoryAsync(tar, directory.Path, overwriteFiles: false);
+
+        RaftDictionary<string?>[] maps = new RaftDictionary<string?>[3];
+        int port = 23900;
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            3, node => maps[node] = new RaftDictionary<string?>(), options => options with
+            {
+                ClusterName = "library",
+                Directory = Path.Combine(directory["library"], $"node-{++port}"),
+                Address = $"127.0.0.1:{port}",
+                Members = ["127.0.0.1:23901", "127.0.0.1:23902", "127.0.0.1:23903"],
+                Disk = null,
+                DigestInterval = TimeSpan.Zero, // the final check would replay a log whose beginning it has not seen
+            });
+        RaftDictionaryItem<string?>[] expected =
+        [
+            new("empty", "", 522), new("größe/日本", "ü€", 521),
+            .. Enumerable.Range(10, 490).Select(n => new RaftDictionaryItem<string?>(
+                $"key/{n:000}", n < 20 ? $"changed {n}" : $"value {n}", n < 20 ? 501 + n : n + 1)),
+            new("null", null, 523),
+        ];
+        foreach (RaftDictionary<string?> map in maps)
+        {
+            Assert.That(await map.ListAsync(), Is.EqualTo(expected));
+            Assert.That((await map.WatchAsync("", 0).ElementAtAsync(522)).Version, Is.EqualTo(523));
+        }
+
+        Assert.That(await maps[0].SetAsync("new", ""), Is.EqualTo(524));
+    }
+
+    private static ContainsConstraint Refused(string text) =>
+        Throws.InstanceOf<SerializationException>().With.Message.Contains(text);
+
+    private static Counter Limited(int limit) => new(
+        0, (self, amount) => amount <= limit ? self.Current += amount : throw new ArgumentException("Too much."));
+
+    private Task<RaftNode<T>> StartAsync<T>(IStateMachine<T> machine, RaftNodeOptions? options = null) =>
+        RaftNode.StartAsync((options ?? _options) with { Transport = new MemoryNetwork().At("node:1") }, machine);
+
+    private async Task<RaftNode<T>> StartUpgradedAsync<T>(IStateMachine<T> machine)
+    {
+        RaftNode<T> node = await StartAsync(machine);
+        await TestCluster.UntilAsync(() => node.Member.Protocol.Required == NodeCodec.Version);
+        return node;
+    }
+
+    private async Task<RaftEntryFailedException> FailureAsync<T>(IStateMachine<T> machine)
+    {
+        await using RaftNode<T> node = await StartAsync(machine);
+        await TestCluster.UntilAsync(() => node.Completion.IsFaulted);
+        return (RaftEntryFailedException)node.Completion.Exception!.InnerException!;
+    }
+}

@@ -1,0 +1,310 @@
+using System.Collections;
+using System.Collections.Immutable;
+using System.Reflection;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// Extends the program's JSON contract by what System.Text.Json drops: fields, get-only properties, comparers and the
+/// order of stacks. It only adds members to the JSON, so it also reads what the program's own options wrote.
+/// </summary>
+/// <remarks>
+/// An added member is set last, and only if it differs. So an index that the type's constructor or callback has rebuilt
+/// stays, and is not replaced by one that refers to copies.
+/// </remarks>
+internal sealed class JsonContract
+{
+    // The members of the objects that this thread is reading, the innermost last.
+    [ThreadStatic]
+    private static Stack<Slot[]>? _reading;
+
+    private readonly TypeShapes _shapes;
+
+    // The sets and dictionaries of the initial state, by the member that holds them.
+    private readonly Dictionary<(Type Owner, string Member), CollectionKind?> _initialKinds = [];
+    private readonly CollectionKind? _rootKind;
+
+    public JsonContract(TypeShapes shapes, object? initial)
+    {
+        _shapes = shapes;
+        _rootKind = CollectionAccess.KindOf(initial);
+        LearnKinds(initial, new HashSet<object>(ReferenceEqualityComparer.Instance));
+        Options = new JsonSerializerOptions(shapes.Options)
+        {
+            TypeInfoResolver = shapes.Options.TypeInfoResolver!.WithAddedModifier(Modify),
+        };
+        Options.MakeReadOnly();
+    }
+
+    public JsonSerializerOptions Options { get; }
+
+    public object? Read(Stream source, Type type)
+    {
+        int depth = (_reading ??= []).Count;
+        try
+        {
+            return Adjust(JsonSerializer.Deserialize(source, Options.GetTypeInfo(type)), _rootKind);
+        }
+        finally
+        {
+            while (_reading.Count > depth)
+                _reading.Pop();
+        }
+    }
+
+    /// <summary>Corrects a collection that has just been read, if that cannot be done in place.</summary>
+    private static object? Adjust(object? value, CollectionKind? kind) => value is not IEnumerable items ? value
+        : value.GetType().Is(typeof(ImmutableStack<>)) ? CollectionAccess.Reverse(value)
+        : kind is null ? value : CollectionAccess.Convert(items, kind);
+
+    private static bool MayNeedAdjusting(MemberShape member) => member.Set is not null
+        && member.Type.IsAssignableTo(typeof(IEnumerable))
+        && (CollectionAccess.Of(member.Type).HasComparer || member.Type.Is(typeof(ImmutableStack<>))
+            || member.Type.IsInterface);
+
+    /// <summary>Calls a getter of an object that may be incomplete.</summary>
+    private static object? Peek(MemberShape member, object owner)
+    {
+        try
+        {
+            // Prefer the field, because a getter might cache what it computes from the incomplete object.
+            return member is { Kind: not MemberKind.View, Field: { } field }
+                && field.FieldType.IsAssignableTo(member.Type) ? field.GetValue(owner) : member.Get(owner);
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            return null;
+        }
+    }
+
+    private static JsonPropertyInfo AddProperty(JsonTypeInfo json, MemberShape member)
+    {
+        JsonPropertyInfoValues<object> values = new()
+        {
+            IsProperty = true,
+            IsPublic = true,
+            DeclaringType = json.Type,
+            PropertyName = member.JsonName,
+            JsonPropertyName = member.JsonName,
+            Getter = member.Get,
+            Converter = new FieldConverter(member.Type),
+            IgnoreCondition = JsonIgnoreCondition.Never,
+        };
+        JsonPropertyInfo property = JsonMetadataServices.CreatePropertyInfo(json.Options, values);
+        json.Properties.Add(property);
+        return property;
+    }
+
+    private void LearnKinds(object? value, HashSet<object> seen)
+    {
+        if (value is null or IEnumerable || !seen.Add(value))
+            return;
+
+        foreach (MemberShape member in _shapes.Of(value.GetType()).Members)
+        {
+            if (member.Kind is MemberKind.Unstored or MemberKind.Index)
+                continue;
+
+            object? part = Peek(member, value);
+            (Type, string) key = (value.GetType(), member.JsonName);
+            if (CollectionAccess.KindOf(part) is not { } kind)
+                LearnKinds(part, seen);
+            else if (!_initialKinds.TryAdd(key, kind) && _initialKinds[key] != kind)
+                _initialKinds[key] = null; // instances differ, so the member does not determine the comparer
+        }
+    }
+
+    private void Modify(JsonTypeInfo json)
+    {
+        if (json.Kind == JsonTypeInfoKind.Object && Nullable.GetUnderlyingType(json.Type) is null)
+            ModifyObject(json, _shapes.Of(json.Type));
+        else if (json.CreateObject is not null && _shapes.Of(json.Type).IsCollection)
+            ModifyCollection(json, CollectionAccess.Of(json.Type));
+    }
+
+    private void ModifyCollection(JsonTypeInfo json, CollectionAccess access)
+    {
+        // A stack is written from the top, and read by pushing.
+        if (access.IsStack)
+            json.OnDeserialized = (stack => CollectionAccess.Reverse(stack)) + json.OnDeserialized;
+
+        // Keys without an order of their own need the comparer while they are read.
+        if (access.IsSorted && !(json.KeyType ?? json.ElementType!).IsAssignableTo(typeof(IComparable))
+            && _initialKinds.Values.Append(_rootKind).Where(kind => kind?.Type == json.Type).ToArray() is [{ } only])
+        {
+            Func<object> create = json.CreateObject!;
+            json.CreateObject = () => CollectionAccess.Create(only) ?? create();
+        }
+    }
+
+    private void ModifyObject(JsonTypeInfo json, TypeShape shape)
+    {
+        if (shape.Create is not null)
+            json.CreateObject = shape.Create;
+
+        foreach (JsonPropertyInfo field in json.Properties.Where(_shapes.IsNewField).ToArray())
+        {
+            if (field is { CustomConverter: null, AssociatedParameter: null, IsRequired: false }
+                && !shape.Members.Any(member => member.JsonName == field.Name && member.Kind != MemberKind.Unstored))
+            {
+                json.Properties.Remove(field);
+            }
+        }
+
+        MemberShape[] members = [.. shape.Members.Where(member => member.Kind == MemberKind.Stored
+            ? MayNeedAdjusting(member) : member.Kind is not (MemberKind.Unstored or MemberKind.Index))];
+        if (members.Length == 0)
+            return;
+
+        foreach ((int index, MemberShape member) in members.Index().Where(one => one.Item.Kind != MemberKind.Stored))
+        {
+            JsonPropertyInfo property = member.Kind == MemberKind.Added
+                ? AddProperty(json, member) : json.Properties.First(other => other.Name == member.JsonName);
+            property.Set = (_, value) => _reading!.Peek()[index].Receive(value);
+        }
+
+        bool[] adjusts = Array.ConvertAll(members, MayNeedAdjusting);
+        Action<object>? callback = json.OnDeserialized;
+        json.OnDeserializing += owner =>
+        {
+            Slot[] slots = new Slot[members.Length];
+            for (int i = 0; i < slots.Length; i++)
+                slots[i].Kind = adjusts[i] ? KindFor(members[i], owner) : null;
+
+            (_reading ??= []).Push(slots);
+        };
+        json.OnDeserialized = owner => Complete(owner, members, _reading!.Pop(), callback);
+    }
+
+    /// <summary>The kind that the member's initializer has chosen, or else its kind in the initial state.</summary>
+    private CollectionKind? KindFor(MemberShape member, object owner)
+    {
+        CollectionKind? own = CollectionAccess.KindOf(Peek(member, owner));
+        return own is not null && !CollectionAccess.HasDefaultComparer(own)
+            ? own : _initialKinds.GetValueOrDefault((owner.GetType(), member.JsonName)) ?? own;
+    }
+
+    private void Complete(object owner, MemberShape[] members, Slot[] slots, Action<object>? callback)
+    {
+        for (int i = 0; i < members.Length; i++)
+        {
+            if (members[i].Kind == MemberKind.Stored && Peek(members[i], owner) is { } read
+                && Adjust(read, slots[i].Kind) is var adjusted && adjusted != read)
+            {
+                members[i].Set!(owner, adjusted);
+            }
+        }
+
+        callback?.Invoke(owner);
+        bool missedData = false;
+        for (int i = 0; i < members.Length; i++)
+        {
+            if (slots[i].HasValue && !(members[i].Kind == MemberKind.View && HasField(members[i].Field))
+                && Restore(owner, members[i], Adjust(slots[i].Value, slots[i].Kind)))
+            {
+                missedData |= !members[i].IsPrivate;
+            }
+        }
+
+        // What the callback derives has to include the public members that it has not seen. Stored fields already do.
+        if (missedData && !HasField(null))
+            callback?.Invoke(owner);
+
+        // Whether the JSON had the given private field, or any.
+        bool HasField(FieldInfo? field)
+        {
+            for (int i = 0; i < members.Length; i++)
+            {
+                if (members[i].Kind == MemberKind.Added && slots[i].HasValue
+                    && (field is null || field == members[i].Field))
+                {
+                    return true;
+                }
+            }
+
+            return false;
+        }
+    }
+
+    /// <returns>Whether the member has changed.</returns>
+    private bool Restore(object owner, MemberShape member, object? value)
+    {
+        object? current = Peek(member, owner);
+        bool keepsComparer = member.Set is null || CollectionAccess.KindOf(value) is not { } kind
+            || CollectionAccess.HasDefaultComparer(kind) || kind == CollectionAccess.KindOf(current);
+        if (keepsComparer && IsRebuilt(member, current, value))
+            return false;
+
+        // An unknown getter may choose among other members' data, so nothing that it returns is overwritten.
+        if (member is { IsComputed: true, Field: null } && (current as IEnumerable)?.Cast<object>().Any() != false)
+            return false;
+
+        // Fill a read-only collection in place, because wrappers and event handlers may refer to it.
+        current = member.Field is { } holder ? holder.GetValue(owner) : current;
+        if (keepsComparer && !member.IsAssignable && value is IEnumerable items and not string
+            && CollectionAccess.TryFill(current, items))
+        {
+            return true;
+        }
+
+        if (member.Set is { } set)
+            set(owner, value);
+        else if (member.Field is { } field && field.FieldType.IsInstanceOfType(value))
+            field.SetValue(owner, value);
+        else
+            return CopyInto(current, value);
+
+        return true;
+    }
+
+    private bool IsRebuilt(MemberShape member, object? current, object? value)
+    {
+        // Skip the comparison for the most common cases. A default ImmutableArray could not even be enumerated.
+        if (member.Type.IsScalar() || current is null || value is null)
+            return Equals(current, value);
+
+        return !(member.Type.Is(typeof(ImmutableArray<>)) && current.GetHashCode() == 0)
+            && new ValueComparison(_shapes, ValueAspects.MutablePrivateFields)
+                .FindDifference(value, current, member.Type) is null;
+    }
+
+    private bool CopyInto(object? target, object? source)
+    {
+        if (target is null or ValueType || target.GetType() != source?.GetType())
+            return false;
+
+        bool hasChanged = false;
+        foreach (MemberShape member in _shapes.Of(target.GetType()).Members)
+        {
+            if (member.Kind is not (MemberKind.Unstored or MemberKind.Index))
+                hasChanged |= Restore(target, member, member.Get(source));
+        }
+
+        return hasChanged;
+    }
+
+    /// <summary>A member of an object that is being read.</summary>
+    private struct Slot
+    {
+        public CollectionKind? Kind { get; set; }
+
+        public object? Value { get; private set; }
+
+        public bool HasValue { get; private set; }
+
+        public void Receive(object? value) => (Value, HasValue) = (value, true);
+    }
+
+    /// <summary>Serializes a field by its declared type, without a generic instantiation for that type.</summary>
+    private sealed class FieldConverter(Type type) : JsonConverter<object>
+    {
+        public override object? Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+            JsonSerializer.Deserialize(ref reader, options.GetTypeInfo(type));
+
+        public override void Write(Utf8JsonWriter writer, object value, JsonSerializerOptions options) =>
+            JsonSerializer.Serialize(writer, value, options.GetTypeInfo(type));
+    }
+}

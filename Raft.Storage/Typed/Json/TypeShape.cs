@@ -1,0 +1,70 @@
+using System.Reflection;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage;
+
+/// <summary>How a field or property gets through serialization.</summary>
+internal enum MemberKind
+{
+    /// <summary>System.Text.Json writes and reads it.</summary>
+    Stored,
+
+    /// <summary>A get-only property, private setter or public field, which <see cref="JsonContract"/> sets.</summary>
+    Restored,
+
+    /// <summary>A private field, which <see cref="JsonContract"/> adds to the JSON.</summary>
+    Added,
+
+    /// <summary>A getter through which a field is restored, if the JSON does not have that field itself.</summary>
+    View,
+
+    /// <summary>
+    /// A private field with mutable objects of a type that public members also hold. It is not stored, because the
+    /// restored field would refer to copies.
+    /// </summary>
+    Index,
+
+    /// <summary>It cannot be stored, so a value survives only if its own code rebuilds this member.</summary>
+    Unstored,
+}
+
+/// <summary>A field or property that is part of a value.</summary>
+internal sealed record MemberShape(string Name, string JsonName, Type Type, MemberKind Kind, Func<object, object?> Get)
+{
+    /// <summary>The field that holds the value, if it is known.</summary>
+    public FieldInfo? Field { get; init; }
+
+    public Action<object, object?>? Set { get; init; }
+
+    /// <summary>Whether it is a get-only property with a body of its own.</summary>
+    public bool IsComputed { get; init; }
+
+    public bool IsPrivate { get; init; }
+
+    /// <summary>Whether the program can assign the member after construction.</summary>
+    public bool IsAssignable { get; init; }
+}
+
+/// <summary>What a type's values consist of.</summary>
+/// <param name="Type">The type.</param>
+/// <param name="Json">Its contract before <see cref="JsonContract"/> changes it; null if there is no metadata.</param>
+internal sealed record TypeShape(Type Type, JsonTypeInfo? Json)
+{
+    public MemberShape[] Members { get; init; } = [];
+
+    /// <summary>Creates an instance, if System.Text.Json has no constructor that it can use.</summary>
+    public Func<object>? Create { get; init; }
+
+    /// <summary>Why the type cannot be read back, with the cure; null if it can. Its members do not count.</summary>
+    public string? Fault { get; init; }
+
+    /// <summary>Whether the program has excluded a member from serialization.</summary>
+    public bool HasIgnoredMember { get; init; }
+
+    /// <summary>The fields that the JSON does not hold, including caches and callbacks.</summary>
+    public FieldInfo[] OmittedFields { get; init; } = [];
+
+    public bool HasAssignableMember { get; init; }
+
+    public bool IsCollection => Json?.Kind is JsonTypeInfoKind.Enumerable or JsonTypeInfoKind.Dictionary;
+}

@@ -1,0 +1,329 @@
+using System.Collections.Concurrent;
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Raft.Storage;
+
+/// <summary>Decides how each member of the types below one root type is stored. Thread-safe.</summary>
+/// <remarks>
+/// Types can be recursive, so there are two passes. An outline depends on its own type alone. The final shape also
+/// depends on the outlines of the members' types.
+/// </remarks>
+/// <param name="root">The type of the state, command, result or value.</param>
+/// <param name="options">The program's options, with public fields included.</param>
+/// <param name="hadFields">Whether the program's own options include fields.</param>
+/// <param name="usesPrivateFields">False for Native AOT, whose published programs cannot see private fields.</param>
+internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool hadFields, bool usesPrivateFields)
+{
+    private readonly ConcurrentDictionary<Type, TypeShape> _outlines = new();
+    private readonly ConcurrentDictionary<Type, TypeShape> _shapes = new();
+    private readonly ConcurrentDictionary<Type, bool> _isImmutable = new();
+
+    public JsonSerializerOptions Options => options;
+
+    public TypeShape Of(Type type) =>
+        _shapes.GetOrAdd(type, static (key, self) => self.Refine(self.Outline(key)), this);
+
+    /// <summary>Describes a public part of the root type that can never be read back; null if there is none.</summary>
+    public string? FindFault()
+    {
+        return FindFault(root, static member => member.Kind == MemberKind.Stored
+            || (IsPublicData(member) && !MayBeConstant(member)));
+
+        // The constructor may give such a member the same value every time.
+        static bool MayBeConstant(MemberShape member) => !member.IsAssignable
+            && (member.Type.IsAbstract || member.Type.Name.StartsWith("ReadOnly", StringComparison.Ordinal));
+    }
+
+    /// <summary>Whether nothing that a value of this exact type refers to can change.</summary>
+    public bool IsImmutable(Type type) => _isImmutable.GetOrAdd(
+        type, static (key, self) => self.Reach(key, static _ => true).All(part => IsFrozen(part.Shape)), this);
+
+    /// <summary>Why a member's type cannot be read back, with the cure; null if it can.</summary>
+    public string? FaultOf(MemberShape member) => FindFault(member.Type, static part => part.Kind == MemberKind.Stored);
+
+    private static bool IsFrozen(TypeShape shape) => shape.Type.IsScalar() || (shape.IsCollection
+        ? shape.Type.IsIn("System.Collections.Immutable")
+        : shape.Json?.Kind == JsonTypeInfoKind.Object && !shape.Type.IsAbstract && !shape.HasIgnoredMember
+            && (shape.Type.IsValueType || !shape.HasAssignableMember));
+
+    private static bool IsPublicData(MemberShape member) =>
+        member is { Kind: MemberKind.Stored or MemberKind.Restored or MemberKind.View, IsComputed: false };
+
+    private static bool IsNamed(MemberShape member, params string[] words) =>
+        member.IsPrivate && words.Any(word => member.Name.Contains(word, StringComparison.OrdinalIgnoreCase));
+
+    private static bool IsValidityFlag(MemberShape member) => member.Type == typeof(bool)
+        && IsNamed(member, "dirty", "stale", "fresh", "valid", "buil", "cache", "index", "computed", "loaded");
+
+    private static bool HasConstructor(JsonTypeInfo json) => json.CreateObject is not null
+        || (json.ConstructorAttributeProvider is ConstructorInfo constructor
+            ? json.Properties.Count(property => property.AssociatedParameter is { IsMemberInitializer: false })
+                >= constructor.GetParameters().Length
+            : json.Type.IsValueType);
+
+    /// <summary>Finds a member's field: itself, the compiler's, or one with a conventional name.</summary>
+    private static FieldInfo? FieldOf(string name, List<FieldInfo> fields) =>
+        fields.Find(field => field.SourceName() == name) ?? fields.Find(field => !field.IsPublic
+            && (field.SourceName().TrimStart('_').Equals(name, StringComparison.OrdinalIgnoreCase)
+                || field.Name.Equals($"m_{name}", StringComparison.OrdinalIgnoreCase)));
+
+    private static bool IsIgnored(FieldInfo field) => field.IsDefined(typeof(NonSerializedAttribute))
+        || field.Declaration() is PropertyInfo { GetMethod.IsPublic: true } // the program's resolver has removed it
+        || field.Declaration().IsDefined(typeof(JsonIgnoreAttribute)) || field.IsHashCode();
+
+    // The prefix keeps the name apart from those of properties and constructor parameters.
+    private static MemberShape Describe(FieldInfo field, MemberKind kind) =>
+        new(field.SourceName(), $"#{field.SourceName()}", field.FieldType, kind, field.GetValue)
+        {
+            Field = field,
+            Set = field.SetValue,
+            IsPrivate = field.Declaration() is FieldInfo { IsPublic: false }
+                or PropertyInfo { GetMethod.IsPublic: false },
+            IsAssignable = !field.IsInitOnly,
+        };
+
+    private string? FindFault(Type type, Func<MemberShape, bool> follows) => Reach(type, follows)
+        .Where(part => part.Shape.Fault is not null)
+        .Select(part => $"{part.Path} cannot be read back, because {part.Shape.Type.DisplayName()} {part.Shape.Fault}")
+        .FirstOrDefault();
+
+    /// <summary>The outlines of a type and of all that its elements, subtypes and chosen members lead to.</summary>
+    private IEnumerable<(TypeShape Shape, string Path)> Reach(Type start, Func<MemberShape, bool> follows)
+    {
+        HashSet<Type> seen = [];
+        Queue<(Type, string)> open = new([(start, start.DisplayName())]);
+        while (open.TryDequeue(out (Type Type, string Path) next))
+        {
+            TypeShape shape = Outline(next.Type);
+            if (!seen.Add(shape.Type))
+                continue;
+
+            yield return (shape, next.Path);
+            if (shape.IsCollection)
+                open.Enqueue((shape.Json!.ElementType!, $"{next.Path}[]"));
+
+            foreach (JsonDerivedType derived in shape.Json?.PolymorphismOptions?.DerivedTypes ?? [])
+                open.Enqueue((derived.DerivedType, next.Path));
+
+            foreach (MemberShape member in shape.Members.Where(follows))
+                open.Enqueue((member.Type, $"{next.Path}.{member.Name}"));
+        }
+    }
+
+    private TypeShape Outline(Type type) =>
+        _outlines.GetOrAdd(Nullable.GetUnderlyingType(type) ?? type, static (key, self) => self.Analyze(key), this);
+
+    private TypeShape Analyze(Type type)
+    {
+        const string unsupported = "is not supported by System.Text.Json. Use a list, set, dictionary or class of "
+            + "your own, or add a JsonConverter.";
+        try
+        {
+            JsonTypeInfo? json = options.TypeInfoResolver!.GetTypeInfo(type, options);
+            TypeShape shape = new(type, json);
+            return json?.Kind switch
+            {
+                null => Opaque(shape, "has no JSON metadata. Add [JsonSerializable] for it to the context."),
+                JsonTypeInfoKind.None => IsSupported(json) ? shape : shape with { Fault = unsupported },
+                JsonTypeInfoKind.Object when type.IsIn("System") && !type.IsTuple() && !IsPlainStruct(json) =>
+                    Opaque(shape, unsupported),
+                JsonTypeInfoKind.Object => AnalyzeObject(shape, json),
+                _ => shape with
+                {
+                    // JSON has no place for the members of a class that derives from a collection.
+                    Members = [.. type.AllFields()
+                        .Where(field => !field.DeclaringType!.IsIn("System")
+                            && !field.Declaration().IsDefined(typeof(JsonIgnoreAttribute)))
+                        .Select(field => Describe(field, MemberKind.Unstored)).Where(member => !member.IsPrivate)],
+                    Fault = !IsSupported(json) ? unsupported
+                        : json.KeyType is { } key && Outline(key).Json?.Kind is not (null or JsonTypeInfoKind.None)
+                            ? "has keys that are not text in JSON. Use strings, numbers, enums or Guids as keys."
+                            : null,
+                },
+            };
+        }
+        catch (Exception exception) when (
+            exception is InvalidOperationException or NotSupportedException or ArgumentException)
+        {
+            return Opaque(new TypeShape(type, null), $"is refused by System.Text.Json: {exception.Message}");
+        }
+
+        static bool IsPlainStruct(JsonTypeInfo json) =>
+            json.Type.IsValueType && json.Properties.Any(property => property.Set is not null);
+
+        static TypeShape Opaque(TypeShape shape, string fault) => shape with
+        {
+            Fault = fault,
+            HasAssignableMember = true,
+            Members = [.. shape.Type.AllFields().Where(field => !field.IsInfrastructure())
+                .Select(field => Describe(field, MemberKind.Unstored) with { IsPrivate = false })],
+        };
+    }
+
+    /// <summary>Reads an empty value, which is the only way to learn whether a built-in converter can read.</summary>
+    private bool IsSupported(JsonTypeInfo json)
+    {
+        if (json.Type.IsScalar() || json.CreateObject is not null
+            || !json.Converter.GetType().IsIn("System.Text.Json"))
+        {
+            return true;
+        }
+
+        try
+        {
+            JsonSerializer.Deserialize(
+                json.Kind == JsonTypeInfoKind.Dictionary ? "{}" : "[]", options.GetTypeInfo(json.Type));
+            return true;
+        }
+        catch (Exception exception) when (exception is JsonException or NotSupportedException)
+        {
+            return exception is JsonException;
+        }
+    }
+
+    private TypeShape AnalyzeObject(TypeShape shape, JsonTypeInfo json)
+    {
+        Type type = shape.Type;
+        List<FieldInfo> fields = [.. type.AllFields()];
+        List<FieldInfo> remaining = [.. fields.Where(field => !field.IsInfrastructure())];
+        bool hasConstructor = HasConstructor(json);
+        List<FieldInfo> ignored = [];
+        List<MemberShape> members = [];
+        foreach (JsonPropertyInfo property in json.Properties)
+        {
+            MemberInfo? declaration = property.AttributeProvider as MemberInfo;
+            FieldInfo? field = FieldOf(declaration?.Name ?? property.Name, fields);
+            if (property.Get is null && field is not null && field.SourceName() != declaration?.Name)
+                continue; // ignoring a getter does not make the field behind it a cache
+
+            MemberShape? member = Describe(json, property, field, hasConstructor);
+            if (property.Get is null && field is not null && !field.IsInfrastructure())
+                ignored.Add(field);
+
+            if (member?.IsComputed != true)
+                remaining.RemoveAll(other => other == field || other.SourceName() == declaration?.Name);
+
+            // The program's own converter decides what a member consists of.
+            if (member is not null && !(member.Kind == MemberKind.Stored && property.CustomConverter is not null))
+                members.Add(member);
+        }
+
+        ignored.AddRange(remaining.Where(IsIgnored));
+        remaining.RemoveAll(IsIgnored);
+        FieldInfo[] omitted = [.. ignored, .. fields.Where(field => field.IsInfrastructure())];
+        members.RemoveAll(
+            member => member is { Kind: MemberKind.View, Field: { } field } && !remaining.Contains(field));
+        foreach (MemberShape added in remaining.Select(field => Describe(field, MemberKind.Added)))
+        {
+            members.Add(members.Exists(other => other.JsonName == added.JsonName)
+                ? added with { JsonName = $"#{added.Field!.DeclaringType!.Name}.{added.Name}" } : added);
+        }
+
+        // Without a constructor no initializer runs, so every field has to come from the JSON.
+        Func<object>? create = hasConstructor || type.IsAbstract || !usesPrivateFields ? null
+            : type.DefaultConstructor() is { } constructor ? () => constructor.Invoke(null)
+            : omitted.Length > 0 || fields.Exists(field => field.FieldType == typeof(object)) ? null
+            : type.CreateUninitialized;
+        return shape with
+        {
+            Members = [.. members],
+            Create = create,
+            HasIgnoredMember = ignored.Count > 0,
+            OmittedFields = omitted,
+            HasAssignableMember = members.Exists(member => member.IsAssignable),
+            Fault = hasConstructor || create is not null || json.PolymorphismOptions is not null ? null
+                : type.IsAbstract ? "is abstract. Give it a [JsonDerivedType] with a name for each derived type."
+                : "has no usable constructor. Add one without parameters, or name each parameter like its property.",
+        };
+    }
+
+    /// <returns>Null for a member that is ignored or computed.</returns>
+    private MemberShape? Describe(JsonTypeInfo owner, JsonPropertyInfo property, FieldInfo? field, bool hasConstructor)
+    {
+        if (property.Get is not { } get)
+            return null;
+
+        MemberInfo? declaration = property.AttributeProvider as MemberInfo;
+        string name = declaration?.Name ?? property.Name;
+        bool ownsField = field?.SourceName() == name || (hasConstructor && field?.FieldType == property.PropertyType
+            && property is { AssociatedParameter: not null, Set: null });
+
+        // The source generator's setter of an init-only property throws, so use reflection.
+        Action<object, object?>? set = ownsField && usesPrivateFields ? field!.SetValue
+            : declaration is PropertyInfo { SetMethod: not null } settable ? settable.SetValue
+            : declaration is FieldInfo visible ? visible.SetValue : property.Set;
+        bool isPopulated = !property.PropertyType.IsScalar() && (property.ObjectCreationHandling
+            ?? owner.PreferredPropertyObjectCreationHandling ?? options.PreferredObjectCreationHandling)
+            == JsonObjectCreationHandling.Populate;
+        bool isRead = property.AssociatedParameter is not null ? hasConstructor
+            : (property.Set is not null || isPopulated)
+                && (!IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar());
+        if (!isRead && (field?.IsInfrastructure() ?? (set is null && usesPrivateFields)))
+            return null;
+
+        MemberKind kind = isRead ? MemberKind.Stored : set is not null ? MemberKind.Restored : MemberKind.View;
+        return new MemberShape(name, property.Name, property.PropertyType, kind, get)
+        {
+            Field = usesPrivateFields ? field : null,
+            Set = set,
+            IsComputed = kind == MemberKind.View && !ownsField
+                && (declaration as PropertyInfo)?.GetMethod?.IsDefined(typeof(CompilerGeneratedAttribute)) != true,
+            IsAssignable = declaration?.IsAssignable() ?? true,
+        };
+    }
+
+    /// <summary>Whether a member is a public field that the program's own options leave out.</summary>
+    public bool IsNewField(JsonPropertyInfo property) => !hadFields
+        && property.AttributeProvider is FieldInfo { IsPublic: true } field
+        && !field.IsDefined(typeof(JsonIncludeAttribute));
+
+    private TypeShape Refine(TypeShape outline)
+    {
+        List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
+
+        // Beside a cache that is not stored, other private fields may say whether that cache is valid. They must start
+        // afresh with it. So none is stored, and all but the obvious flags have to come out the same.
+        bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || outline.HasIgnoredMember;
+        if (hasCache || members.Exists(member => member.IsPrivate && member.Type != typeof(object)
+            && member.Kind != MemberKind.Added && !member.Type.IsScalar()))
+        {
+            if (members.RemoveAll(IsValidityFlag) > 0)
+                members.RemoveAll(member => member.Kind == MemberKind.Index); // it may be stale
+
+            members = members.ConvertAll(
+                member => member.Kind == MemberKind.Added ? member with { Kind = MemberKind.Unstored } : member);
+        }
+
+        // Fields come first, because getters may depend on them.
+        return outline with
+        {
+            Members = [.. members.OrderBy(member => (member.Kind != MemberKind.Added, member.IsComputed))],
+            OmittedFields = [.. outline.OmittedFields.Concat(
+                members.Where(member => member.Kind is MemberKind.Index or MemberKind.Unstored)
+                    .Select(member => member.Field).OfType<FieldInfo>())],
+        };
+
+        MemberKind KindOf(MemberShape member) => member.Kind switch
+        {
+            MemberKind.Stored or MemberKind.Unstored => member.Kind,
+            MemberKind.Added when SharesObjects(member.Type) => MemberKind.Index,
+            MemberKind.Added when !usesPrivateFields || (outline.Json!.UnmappedMemberHandling
+                ?? options.UnmappedMemberHandling) == JsonUnmappedMemberHandling.Disallow => MemberKind.Unstored,
+            _ => member.Type == typeof(object) || FaultOf(member) is not null ? MemberKind.Unstored : member.Kind,
+        };
+    }
+
+    private bool IsUnstorableCache(MemberShape member) => IsNamed(member, "cache", "memo", "scratch")
+        && Reach(member.Type, IsPublicData)
+            .Any(part => part.Shape.Fault is not null || part.Shape.Type == typeof(object));
+
+    private bool SharesObjects(Type type) => Reach(type, IsPublicData).Select(part => part.Shape.Type)
+        .Concat(type.GenericTypeArguments)
+        .Intersect(Reach(root, IsPublicData).Select(part => part.Shape.Type))
+        .Any(shared => !shared.IsValueType && Outline(shared).Json?.Kind == JsonTypeInfoKind.Object
+            && !IsImmutable(shared));
+}

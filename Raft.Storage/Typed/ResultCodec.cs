@@ -1,0 +1,80 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
+using System.Text;
+using Microsoft.Extensions.Logging;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// Copies results for their callers, and stores them for retries. The command has been applied by then, so a result
+/// that cannot be serialized neither fails its first caller nor stops the node.
+/// </summary>
+internal sealed class ResultCodec<TResult>(IRaftSerializer serializer, Func<ILogger> logger)
+{
+    private readonly ValueCodec<TResult> _codec = new(serializer);
+    private readonly ConcurrentDictionary<(Type?, string), bool> _reported = new();
+
+    // Stored in place of a result, followed by the reason. Since protocol 4.
+    private static ReadOnlySpan<byte> LostMarker => "\0RFTLOST\u0001"u8;
+
+    // A custom serializer need not support results, and its copies cannot be verified.
+    private JsonFormat Copier => field ??= _codec.Json ?? new JsonFormat(BuiltInJson.Fallback, typeof(TResult));
+
+    /// <summary>Returns a result that later commands do not change, and through which the state cannot be.</summary>
+    public TResult Detach(TResult result)
+    {
+        if (!RuntimeHelpers.IsReferenceOrContainsReferences<TResult>() || result is null or string)
+            return result;
+
+        try
+        {
+            return (TResult)Copier.Copy(result);
+        }
+        catch (Exception exception)
+        {
+            Report(result, "copied, so it must share nothing mutable with the state", exception);
+            return result;
+        }
+    }
+
+    public byte[] Write(TResult result, bool mayMarkAsLost)
+    {
+        try
+        {
+            return _codec.Encode(result);
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            Report(result, "stored, so a retry with the same token does not get it", exception);
+            return mayMarkAsLost
+                ? [.. LostMarker, .. Encoding.UTF8.GetBytes(exception.Message)] : serializer.ToBytes(result);
+        }
+    }
+
+    /// <exception cref="LostResultException">The result was not stored, or this build cannot read it.</exception>
+    public TResult Read(ReadOnlySpan<byte> bytes)
+    {
+        if (bytes.StartsWith(LostMarker))
+            throw new LostResultException(Encoding.UTF8.GetString(bytes[LostMarker.Length..]));
+
+        try
+        {
+            return _codec.Decode(bytes.ToArray());
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            throw new LostResultException(exception.Message);
+        }
+    }
+
+    private void Report(TResult result, string consequence, Exception cause)
+    {
+        if (_reported.TryAdd((result?.GetType(), consequence), true))
+            logger().LogWarning("A result cannot be {Consequence}. {Cause}", consequence, cause.Message);
+    }
+}
+
+/// <summary>A retry cannot be given the result of its command. This fails the retry, and not the node.</summary>
+internal sealed class LostResultException(string reason)
+    : SerializationException($"The command was applied earlier, but its result is not available. {reason}");
