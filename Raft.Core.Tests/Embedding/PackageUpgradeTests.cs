@@ -6,19 +6,63 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Embedding;
 
 /// <summary>
-/// The counter example of the previous release, compiled against that release, runs on today's assemblies without being
-/// compiled again. The release is built from the repository's history and kept for the next run.
+/// A counter that was compiled against an earlier release runs on today's assemblies without being compiled again. The
+/// release is built from the repository's history and kept for the next run.
 /// </summary>
 [Category("Long")]
-public sealed class PackageUpgradeTests
+[TestFixture("238df452", "bytes", "Start the newer version")]
+[TestFixture("b567e63b", "typed", "Start the newer release")]
+[TestFixture("b567e63b", "dictionary", "Start the newer release")]
+public sealed class PackageUpgradeTests(string release, string kind, string refusal)
 {
-    private const string PreviousRelease = "238df452";
+    // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
+    private const string TypedProgram = """
+        using System.Text.Json;
+        using Raft.Storage;
+
+        Ledger ledger = new();
+        RaftDictionary<long> map = new(JsonSerializerOptions.Default);
+        bool isTyped = File.ReadAllText("kind") == "typed";
+        RaftNodeOptions options = new()
+        {
+            Directory = $"node-{args[0].Split(':')[1]}", Address = args[0], Members = args, SnapshotInterval = 300,
+        };
+        await using RaftNode<long> node = await RaftNode.StartAsync<long>(options, isTyped ? ledger : map);
+        while (Console.ReadLine() is { } line)
+        {
+            Guid id = Guid.NewGuid();
+            if (long.TryParse(line, out long amount))
+                await (isTyped ? ledger.ProposeAsync(new(amount), id) : map.SetAsync($"{id}", amount));
+
+            Console.WriteLine(
+                isTyped ? await ledger.ReadAsync(book => book.Sum()) : (await map.ListAsync()).Sum(item => item.Value));
+        }
+
+        record Deposit(long Amount);
+
+        class Book
+        {
+            private long? _sum;
+            public List<Deposit> Deposits { get; set; } = [];
+            public long Sum() => _sum ??= Deposits.Sum(deposit => deposit.Amount);
+            public void Add(Deposit deposit) => (Deposits, _sum) = ([.. Deposits, deposit], null);
+        }
+
+        class Ledger() : RaftStateMachine<Book, Deposit, long>(new(), JsonSerializerOptions.Default)
+        {
+            protected override long Apply(Deposit command)
+            {
+                State.Add(command);
+                return State.Sum();
+            }
+        }
+        """;
 
     private const string Project = """
         <Project Sdk="Microsoft.NET.Sdk">
           <PropertyGroup><OutputType>Exe</OutputType></PropertyGroup>
           <ItemGroup>
-            <Compile Include="../Raft.Core.Tests/Embedding/NetworkCounter.cs" />
+            <Compile Include="../Raft.Core.Tests/Embedding/NetworkCounter.cs" Condition="!Exists('Program.cs')" />
             <ProjectReference Include="../Raft.Storage/Raft.Storage.csproj" />
           </ItemGroup>
         </Project>
@@ -28,6 +72,7 @@ public sealed class PackageUpgradeTests
     public async Task A_rolling_upgrade_can_be_rolled_back_until_the_last_node_is_upgraded()
     {
         using TemporaryDirectory directory = new();
+        await File.WriteAllTextAsync(directory["kind"], kind);
         string old = await BuildPreviousAsync();
         string current = WithCurrentAssemblies(old, directory["current"]);
         string[] addresses = TestCluster.FreeAddresses(3);
@@ -45,11 +90,11 @@ public sealed class PackageUpgradeTests
         }
 
         string metadata = Path.Combine(directory[$"node-{addresses[2].Split(':')[1]}"], MetadataFile.FileName);
-        await TestCluster.UntilAsync(() => File.ReadAllBytes(metadata)[8] == 2);
+        await TestCluster.UntilAsync(() => RequiredProtocol(metadata) == NodeCodec.Version);
         counter.Kill(2);
         (int exitCode, string output) = await RunAsync(directory.Path, "dotnet", old, addresses[2]);
         Assert.That(exitCode, Is.Not.Zero);
-        Assert.That(output, Does.Contain("Start the newer version"));
+        Assert.That(output, Does.Contain(refusal));
         counter.Start(2, current);
         AddAtEachNode();
 
@@ -68,6 +113,7 @@ public sealed class PackageUpgradeTests
     public async Task Nodes_of_both_releases_form_a_cluster(bool isFirstOld)
     {
         using TemporaryDirectory directory = new();
+        await File.WriteAllTextAsync(directory["kind"], kind);
         string old = await BuildPreviousAsync();
         string current = WithCurrentAssemblies(old, directory["current"]);
         using CounterProcesses counter = new("dotnet", [old], TestCluster.FreeAddresses(3), directory.Path);
@@ -79,6 +125,15 @@ public sealed class PackageUpgradeTests
             counter.Ask(node, "", $"{node}");
             counter.Ask(node, "1", $"{node + 1}");
         }
+    }
+
+    /// <summary>Reads a copy, because the running node has locked its directory.</summary>
+    private static int RequiredProtocol(string metadata)
+    {
+        using TemporaryDirectory copy = new();
+        File.Copy(metadata, copy[MetadataFile.FileName]);
+        using ReplicaFiles files = new RaftNodeOptions { Directory = copy.Path, Address = "node:1" }.OpenFiles();
+        return files.Identity.RequiredProtocol;
     }
 
     private static string WithCurrentAssemblies(string program, string directory)
@@ -93,9 +148,9 @@ public sealed class PackageUpgradeTests
         return Path.Combine(directory, Path.GetFileName(program));
     }
 
-    private static async Task<string> BuildPreviousAsync()
+    private async Task<string> BuildPreviousAsync()
     {
-        string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", $"{PreviousRelease}-counter");
+        string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", $"{release}-counter");
         string program = Path.Combine(directory, "built", "counter.dll");
         if (File.Exists(program))
             return program;
@@ -103,12 +158,18 @@ public sealed class PackageUpgradeTests
         if (!Path.Exists(Path.Combine(SourceTree.Root, ".git")))
             Assert.Ignore("The sources are not a Git repository, so the previous release cannot be built.");
 
+        if ((await RunAsync(SourceTree.Root, "git", "cat-file", "-e", release)).ExitCode != 0)
+            Assert.Ignore($"This clone does not have the commit {release}, so that release cannot be built.");
+
         Directory.CreateDirectory(Path.Combine(directory, "counter"));
+        if (kind != "bytes")
+            await File.WriteAllTextAsync(Path.Combine(directory, "counter", "Program.cs"), TypedProgram);
+
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "counter.csproj"), Project);
         string archive = Path.Combine(directory, "sources.tar");
         string[][] commands =
         [
-            ["git", "-C", SourceTree.Root, "archive", "--output", archive, PreviousRelease],
+            ["git", "-C", SourceTree.Root, "archive", "--output", archive, release],
             ["tar", "-xf", archive],
             ["dotnet", "build", "counter", "-c", "Release", "-o", "built", "-p:RunAnalyzers=false", "-nodeReuse:false"],
         ];
