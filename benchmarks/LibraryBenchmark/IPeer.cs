@@ -9,6 +9,7 @@ internal interface IPeer
     static readonly Dictionary<string, Func<IPeer>> Libraries = new()
     {
         ["raft"] = () => new RaftPeer(usesLeases: false),
+        ["raft-typed"] = () => new RaftPeer(usesLeases: false, new TypedCounter()),
         ["raft-lease"] = () => new RaftPeer(usesLeases: true),
         [Baseline.Name] = () => new RaftPeer(usesLeases: false),
         ["dotnext"] = () => new DotNextPeer(answersEarly: false),
