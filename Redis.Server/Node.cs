@@ -73,6 +73,7 @@ internal sealed class Node : INode
             Host = _host,
             Databases = context.Databases,
             Channels = context.Channels,
+            Clients = new ClientRegistry(_host.Membership.Instance),
             Scripts = context.Scripts,
             Invalidations = context.Invalidations,
             Access = _access,
@@ -90,6 +91,7 @@ internal sealed class Node : INode
         _listener = new Listener(services);
         _cleanStop = new CleanStop(_host, _listener, services.Drain, context.Scripts.Monitor, options.Raft, _logger);
         _host.Ticked += services.SlotIndexer.Tick;
+        _host.Ticked += InvalidationRelay.Of(services).OnTick;
         _clientMaintenance = new ClientMaintenance(
             services.Clients, services.SubscriptionBarrier, services.Role, services.Sampler.Sample, options,
             services.Logger);

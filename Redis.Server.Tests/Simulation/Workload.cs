@@ -26,6 +26,9 @@ internal sealed class Workload
     private const int SeedsPerPool = 200;
     private const int PoolSize = 400;
 
+    // A client id about which a node has to ask the other members.
+    private const string ForeignId = "99999999999999";
+
     private const string Grant = $"ACL SETUSER {RestrictedUser} on >pw ~? ~?? ~txn:* ~unique &* +@all";
     private const string Unique =
         "local t = redis.call('time') local u = 'unique' .. redis.call('incr', KEYS[1]) .. t[1] .. t[2] ";
@@ -159,6 +162,7 @@ internal sealed class Workload
     /// <summary>Commands about the node. Only their place among the replies is checked.</summary>
     private Request[] Introspection() => Lines(Pick(
         "CLIENT LIST", "CLIENT INFO", "CLIENT ID", "CONFIG GET maxmemory", "TIME", "ROLE",
+        $"CLIENT LIST ID {ForeignId}", $"CLIENT KILL ID {ForeignId}", $"CLIENT UNBLOCK {ForeignId}",
         "INFO keyspace", "SLOWLOG LEN", "PUBSUB CHANNELS", "ACL WHOAMI", "COMMAND COUNT", "LASTSAVE", "WAIT 1 10"));
 
     private Request[] ConsumerGroups() => Lines(Pick(

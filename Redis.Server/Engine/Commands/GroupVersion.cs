@@ -148,6 +148,9 @@ internal static class GroupVersion
     /// <summary>Nodes exchange status reports for the cluster web page (RAFT.NODE REPORT).</summary>
     public const int Reports = 3;
 
+    /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>
+    public const int GroupClients = 5;
+
     /// <summary>The options that decide what applications see have one value in the group.</summary>
     public const int GroupOptions = 5;
 

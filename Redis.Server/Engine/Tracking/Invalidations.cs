@@ -175,6 +175,17 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             _prefixes.Flush((session, keys) => Send(session, keys));
     }
 
+    /// <summary>Sends an invalidation to a REDIRECT target whose tracking client is at another node.</summary>
+    public void SendRedirected(ISubscriber target, IReadOnlyList<byte[]>? keys, int versionOfNull) =>
+        Send(target, isRedirected: true, keys, versionOfNull, beforeReply: false);
+
+    /// <summary>Notifies a client that its REDIRECT target is gone.</summary>
+    public void BreakRedirect(TrackingSession session)
+    {
+        session.IsRedirectBroken = true;
+        SendRedirectBroken(session);
+    }
+
     private void Invalidate(ReadOnlySpan<byte> key)
     {
         int index = _readers.IndexOf(key);
@@ -203,19 +214,16 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>Sends an invalidation to the client or its REDIRECT target. Null keys invalidate everything.</summary>
     private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool beforeReply = false)
     {
-        ISubscriber receiver = session.Client;
-        if (session.Redirect != 0)
-        {
-            if (FindClient(session.Redirect) is not { } redirected)
-            {
-                session.IsRedirectBroken = true;
-                SendRedirectBroken(session);
-                return;
-            }
+        ISubscriber? receiver = session.Redirect == 0 ? session.Client : FindClient(session.Redirect);
+        if (receiver is not null)
+            Send(receiver, isRedirected: session.Redirect != 0, keys, session.Client.ProtocolVersion, beforeReply);
+        else if (session.Relay?.Invoke(keys) != true)
+            BreakRedirect(session);
+    }
 
-            receiver = redirected;
-        }
-
+    private void Send(
+        ISubscriber receiver, bool isRedirected, IReadOnlyList<byte[]>? keys, int versionOfNull, bool beforeReply)
+    {
         Message.Clear();
         Message.Version = receiver.ProtocolVersion;
         if (receiver.ProtocolVersion == 3)
@@ -223,7 +231,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Message.PushHeader(2);
             Message.BulkString("invalidate"u8);
         }
-        else if (session.Redirect != 0 && receiver.Subscriptions.Total > 0)
+        else if (isRedirected && receiver.Subscriptions.Total > 0)
         {
             Message.PushHeader(3);
             Message.BulkString("message"u8);
@@ -234,7 +242,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             return; // RESP2 has no push messages
         }
 
-        WriteKeys(keys, session.Client.ProtocolVersion);
+        WriteKeys(keys, versionOfNull);
         receiver.Push(Message.Written, beforeReply);
     }
 

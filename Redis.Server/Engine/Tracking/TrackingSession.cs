@@ -29,6 +29,12 @@ internal sealed class TrackingSession(ISubscriber client)
     /// <summary>The id of the client that receives the invalidations instead (REDIRECT); 0 if none.</summary>
     public long Redirect { get; set; }
 
+    /// <summary>
+    /// Set if the REDIRECT target is a client of another node. It takes the invalidated keys, or null for all keys, and
+    /// returns false if the target is gone.
+    /// </summary>
+    public Func<IReadOnlyList<byte[]>?, bool>? Relay { get; set; }
+
     /// <summary>Whether the REDIRECT target was gone when an invalidation was sent.</summary>
     public bool IsRedirectBroken { get; set; }
 

@@ -14,6 +14,8 @@ internal sealed class ClientFilter
     private long? _minAge;
     private bool _skipsMe = true;
 
+    public long? Id => _id;
+
     public static bool TryParse(CommandArgs args, UserDirectory users, RespWriter reply,
         [NotNullWhen(true)] out ClientFilter? filter)
     {

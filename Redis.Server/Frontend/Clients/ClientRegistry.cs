@@ -1,12 +1,23 @@
 using System.Collections.Concurrent;
+using System.Text;
 
 namespace Redis.Server.Frontend;
 
 /// <summary>The connected clients, and the counters of INFO about them. Thread-safe.</summary>
-internal sealed class ClientRegistry
+/// <remarks>
+/// Applications pass client ids between connections, so an id must not name another client at another node or after a
+/// restart. Ids are needed before the node has a cluster or a leader, so each process counts from a random number.
+/// </remarks>
+/// <param name="seed">Differs for each process.</param>
+internal sealed class ClientRegistry(string seed)
 {
+    // Ids have 14 digits, which is the most that Lua's tostring and cjson keep.
+    private const long MinId = 10_000_000_000_000;
+    private const ulong FirstIds = 8 * MinId;
+
+    private readonly long _firstId = MinId + (long)(SipHash.Hash(Encoding.UTF8.GetBytes(seed)) % FirstIds);
     private readonly ConcurrentDictionary<long, ClientConnection> _clients = new();
-    private long _lastId;
+    private long _issuedIds;
     private long _accepted;
     private long _rejected;
     private long _evicted;
@@ -56,7 +67,10 @@ internal sealed class ClientRegistry
 
     public void CountQueued(long bytes) => Interlocked.Add(ref _queuedBytes, bytes);
 
-    public long NextId() => Interlocked.Increment(ref _lastId);
+    public long NextId() => _firstId + Interlocked.Increment(ref _issuedIds);
+
+    /// <summary>Whether the id is one that only another process can have issued.</summary>
+    public bool IsForeign(long id) => id > MinId && (id <= _firstId || id > _firstId + Volatile.Read(ref _issuedIds));
 
     public void Add(ClientConnection client)
     {

@@ -137,7 +137,7 @@ internal sealed class ClientServices
 
     public PeerRefusalLog PeerRefusalLog => field ??= new PeerRefusalLog(Options, () => Platform.TickCount, Logger);
 
-    public ClientRegistry Clients { get; } = new();
+    public required ClientRegistry Clients { get; init; }
 
     public ReplyLatencySampler ReplyLatency { get; } = new();
 

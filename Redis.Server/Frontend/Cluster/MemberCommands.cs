@@ -50,6 +50,9 @@ internal static class MemberCommands
             return false;
         }
 
+        if (args.Is(1, "clients"u8))
+            return GroupClients.Serve(client, args, reply);
+
         // Subcommands that modules have registered. They take no arguments, and any node answers them.
         if (client.Services.NodeSubcommands.TryGetValue(Encoding.ASCII.GetString(args[1]), out LocalHandler? handler))
         {

@@ -14,8 +14,8 @@ internal static class ClientCommands
     /// CLIENT UNBLOCK. If the target waits in a command such as BLPOP, its wait is replicated state. The request then
     /// goes through the log instead of this handler (<see cref="UnblockEntry"/>).
     /// </summary>
-    public static LocalCommand Unblock { get; } = new("unblock", -3, CommandFlags.Admin | Connection,
-        AclCategories.Connection, EndWait);
+    public static LocalCommand Unblock { get; } =
+        GroupClients.Row("unblock", -3, CommandFlags.Admin | Connection, EndWait);
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -29,8 +29,8 @@ internal static class ClientCommands
             new LocalCommand("info", 2, Connection, AclCategories.Connection,
                 (client, _, reply) =>
                     reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(ClientDescription.Describe(client) + "\n"))),
-            new LocalCommand("list", -2, Connection | CommandFlags.Admin, AclCategories.Connection, List),
-            new LocalCommand("kill", -3, Connection | CommandFlags.Admin, AclCategories.Connection, Kill),
+            GroupClients.Row("list", -2, Connection | CommandFlags.Admin, List),
+            GroupClients.Row("kill", -3, Connection | CommandFlags.Admin, Kill),
             Unblock,
             new LocalCommand("pause", -3, CommandFlags.Admin | Connection, AclCategories.Connection, Pause),
             new LocalCommand("unpause", 2, CommandFlags.Admin | Connection, AclCategories.Connection,
@@ -49,6 +49,22 @@ internal static class ClientCommands
     ];
 
     public static bool IsValidName(string name) => name.All(c => c is >= '!' and <= '~');
+
+    /// <summary>Runs LIST, KILL or UNBLOCK for another member. Returns false if the reply is deferred.</summary>
+    public static bool RunForPeer(ClientConnection peer, CommandArgs args, RespWriter reply)
+    {
+        if (args.Is(1, "list"u8))
+            return List(peer, args, reply, ClientCall.FromPeer);
+
+        if (args.Is(1, "kill"u8) && args.Count > 2)
+            return Kill(peer, args, reply, ClientCall.FromPeer);
+
+        if (args.Is(1, "unblock"u8) && args.Count > 2)
+            return EndWait(peer, args, reply, ClientCall.FromPeer);
+
+        reply.Error(Errors.Syntax);
+        return true;
+    }
 
     private static void GetName(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -117,9 +133,10 @@ internal static class ClientCommands
         return before;
     }
 
-    private static void List(ClientConnection client, CommandArgs args, RespWriter reply)
+    private static bool List(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         IEnumerable<ClientConnection> chosen = client.Services.Clients.All;
+        List<long> ids = [];
         if (args.Count > 2)
         {
             if (args.Is(2, "type"u8) && args.Count == 4)
@@ -128,7 +145,7 @@ internal static class ClientCommands
                 if (!Types.Contains(type))
                 {
                     reply.Error("ERR Unknown client type '"u8, args[3], "'"u8);
-                    return;
+                    return true;
                 }
 
                 chosen = chosen.Where(c => c.IsOfType(type));
@@ -141,9 +158,10 @@ internal static class ClientCommands
                     if (!Numbers.TryParseInteger(args[i], out long id))
                     {
                         reply.Error("ERR Invalid client ID"u8);
-                        return;
+                        return true;
                     }
 
+                    ids.Add(id);
                     if (client.Services.Clients.Find(id) is { } found)
                         named.Add(found);
                 }
@@ -153,41 +171,83 @@ internal static class ClientCommands
             else
             {
                 reply.Error(Errors.Syntax);
-                return;
+                return true;
             }
         }
 
-        StringBuilder text = new();
-        foreach (ClientConnection listed in chosen)
-            text.Append(ClientDescription.Describe(listed)).Append('\n');
+        string[] lines = [.. chosen.Select(ClientDescription.Describe)];
+        GroupClients group = GroupClients.Of(client.Services);
+        if (call == ClientCall.Direct && (ids.Count > 0 ? ids.Exists(group.MayBeElsewhere) : group.CoversGroup))
+        {
+            return group.Ask(client, GroupClients.WordsOf(args), found => ids.Count == 1 && found.Text.Length > 0,
+                (replies, writer) => WriteList(writer, Merge(lines, replies, ids)));
+        }
 
-        reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(text.ToString()));
+        WriteList(reply, lines);
+        return true;
     }
 
-    private static void Kill(ClientConnection client, CommandArgs args, RespWriter reply)
+    /// <summary>Adds the lines of the members that have answered. If ids were given, they decide the order.</summary>
+    private static IEnumerable<string> Merge(string[] own, List<MemberReply> replies, List<long> ids)
     {
+        // Replies are decoded as UTF-8, but a line has one character for each byte.
+        IEnumerable<string> lines = own.Concat(replies.OrderBy(static one => one.Member.Id).SelectMany(static one =>
+            Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(one.Reply?.Text ?? ""))
+                .Split('\n', StringSplitOptions.RemoveEmptyEntries)));
+        if (ids.Count == 0)
+            return lines;
+
+        ILookup<string, string> byId = lines.ToLookup(static line => line.Split(' ', 2)[0]);
+        return ids.SelectMany(id => byId[$"id={id}"].Take(1));
+    }
+
+    private static void WriteList(RespWriter reply, IEnumerable<string> lines) => reply.VerbatimString(
+        "txt"u8, Encoding.Latin1.GetBytes(string.Concat(lines.Select(static line => line + "\n"))));
+
+    private static bool Kill(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
+    {
+        GroupClients group = GroupClients.Of(client.Services);
         if (args.Count == 3)
         {
             string address = Encoding.Latin1.GetString(args[2]);
             ClientConnection? found = client.Services.Clients.All.FirstOrDefault(c => c.Session.Address == address);
+            if (found is null && call == ClientCall.Direct && group.CoversGroup)
+            {
+                return group.AskForCount(
+                    client, [[.. "KILL"u8], [.. "ADDR"u8], args[2].ToArray()], namesOneClient: true,
+                    static (count, writer) => writer.Raw(count > 0 ? "+OK\r\n"u8 : "-ERR No such client\r\n"u8));
+            }
+
             if (found is null)
             {
                 reply.Error("ERR No such client"u8);
-                return;
+                return true;
             }
 
             reply.Ok();
             Disconnect(client, found);
-            return;
+            return true;
         }
 
         if (!ClientFilter.TryParse(args, client.Services.Users, reply, out ClientFilter? filter))
-            return;
+            return true;
+
+        bool isElsewhere = filter.Id is { } id && group.MayBeElsewhere(id);
+        if (isElsewhere && call == ClientCall.InTransaction)
+            return GroupClients.RefuseInTransaction(reply);
 
         ClientConnection[] targets = [.. client.Services.Clients.All.Where(c => filter.Matches(c, client))];
-        reply.Integer(targets.Length);
         foreach (ClientConnection target in targets)
             Disconnect(client, target);
+
+        if (call == ClientCall.Direct && (filter.Id is null ? group.CoversGroup : isElsewhere))
+        {
+            return group.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: isElsewhere,
+                (count, writer) => writer.Integer(targets.Length + count));
+        }
+
+        reply.Integer(targets.Length);
+        return true;
     }
 
     private static void Pause(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -244,34 +304,52 @@ internal static class ClientCommands
         }
     }
 
-    private static void EndWait(ClientConnection client, CommandArgs args, RespWriter reply)
+    private static bool EndWait(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         if (args.Count > 4)
         {
             reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],
                 "'. Try CLIENT HELP."u8);
-            return;
+            return true;
         }
 
         if (ReasonOf(args, 3) is not { } reason)
         {
             reply.Error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"u8);
-            return;
+            return true;
         }
 
         if (!Numbers.TryParseInteger(args[2], out long id))
         {
             reply.Error(Errors.NotInteger);
-            return;
+            return true;
+        }
+
+        GroupClients group = GroupClients.Of(client.Services);
+        if (call != ClientCall.FromPeer && group.MayBeElsewhere(id))
+        {
+            return call == ClientCall.InTransaction ? GroupClients.RefuseInTransaction(reply)
+                : group.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: true,
+                    static (count, writer) => writer.Integer(count));
         }
 
         ClientConnection? found = client.Services.Clients.Find(id);
         IServerHost host = client.Services.Host;
         // The target may be waiting in WAIT, in a blocking command here, or in a command sent to another shard group.
-        reply.Integer(found is not null
+        bool wasWaiting = found is not null
             && (WaitCommands.End(found.Requests, reason)
                 || host.ApplyLoop.Unblock(found.Requests, reason)
-                || host.Router?.Unblock(found.Requests, reason) == true));
+                || host.Router?.Unblock(found.Requests, reason) == true);
+
+        // The caller's next write must not overtake the entry that ends the wait, so reply after a later entry.
+        if (wasWaiting && call == ClientCall.FromPeer && host.Consensus.ProposeViaLeader(EntryPayload.TickBytes,
+            _ => host.ApplyLoop.Complete(client.Requests, static writer => writer.Integer(1))))
+        {
+            return false;
+        }
+
+        reply.Integer(wasWaiting);
+        return true;
     }
 
     /// <summary>Parses the optional last argument of CLIENT UNBLOCK; null if it is neither TIMEOUT nor ERROR.</summary>

@@ -4,22 +4,23 @@ namespace Redis.Server.Frontend;
 internal static class TrackingCommands
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
+    private const string NoSuchTarget = "ERR The client ID you want redirect to does not exist";
 
     /// <summary>The command table's rows for these subcommands of CLIENT.</summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand("tracking", -3, Flags, AclCategories.Connection, Track),
+        GroupClients.Row("tracking", -3, Flags, Track),
         new LocalCommand("caching", 3, Flags, AclCategories.Connection, Cache),
         new LocalCommand("getredir", 2, Flags, AclCategories.Connection,
             (client, _, reply) => reply.Integer(client.Requests.Tracking?.Redirect ?? -1)),
         new LocalCommand("trackinginfo", 2, Flags, AclCategories.Connection, Describe),
     ];
 
-    private static void Track(ClientConnection client, CommandArgs args, RespWriter reply)
+    private static bool Track(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         List<byte[]> prefixes = [];
         if (!TryParse(client, args, reply, prefixes, out TrackingModes modes, out long redirect))
-            return;
+            return true;
 
         if (args.Is(2, "off"u8))
         {
@@ -41,13 +42,51 @@ internal static class TrackingCommands
             reply.Error("ERR BCAST would miss the keys of other shard groups: track without BCAST, "u8
                 + "or use a cluster client and raft.follower-proxy no"u8);
         }
+        else if (!client.Services.Clients.IsForeign(redirect))
+        {
+            Enable(client, modes, redirect, prefixes);
+            reply.Ok();
+        }
         else
         {
-            TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.ApplySide);
-            session.Modes = modes;
-            session.Redirect = redirect;
-            session.IsRedirectBroken = false;
-            client.Services.Invalidations.Enable(session, prefixes);
+            return call == ClientCall.InTransaction
+                ? GroupClients.RefuseInTransaction(reply) : EnableAcrossNodes(client, modes, redirect, prefixes);
+        }
+
+        return true;
+    }
+
+    private static TrackingSession Enable(
+        ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
+    {
+        TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.ApplySide);
+        session.Modes = modes;
+        session.Redirect = redirect;
+        session.Relay = null;
+        session.IsRedirectBroken = false;
+        client.Services.Invalidations.Enable(session, prefixes);
+        return session;
+    }
+
+    /// <summary>Finds the member that has the REDIRECT target. Returns false, because the reply is deferred.</summary>
+    private static bool EnableAcrossNodes(
+        ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
+    {
+        List<byte[]> question = [[.. "LIST"u8], [.. "ID"u8], GroupClients.Digits(redirect)];
+        return GroupClients.Of(client.Services).Ask(client, question, static found => found.Text.Length > 0, Write);
+
+        void Write(List<MemberReply> replies, RespWriter reply)
+        {
+            if (replies is not [{ Reply.Text.Length: > 0 } owner])
+            {
+                reply.Error(replies.Exists(static one => one.Reply is null) ? GroupClients.NoAnswer : NoSuchTarget);
+                return;
+            }
+
+            // Nothing would end the tracking of a client that has left meanwhile.
+            if (!client.Requests.HasInputEnded)
+                InvalidationRelay.Of(client.Services).Attach(Enable(client, modes, redirect, prefixes), owner.Member);
+
             reply.Ok();
         }
     }
@@ -102,8 +141,8 @@ internal static class TrackingCommands
             reply.Error("ERR A client can only redirect to a single other client"u8);
         else if (!Numbers.TryParseInteger(text, out redirect))
             reply.Error(Errors.NotInteger);
-        else if (client.Services.Clients.Find(redirect) is null)
-            reply.Error("ERR The client ID you want redirect to does not exist"u8);
+        else if (client.Services.Clients.Find(redirect) is null && !client.Services.Clients.IsForeign(redirect))
+            reply.Error(NoSuchTarget);
         else
             return true;
 

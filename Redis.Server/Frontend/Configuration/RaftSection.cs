@@ -129,6 +129,12 @@ internal sealed class RaftSection(OptionTable table)
     /// </summary>
     public void SetDefaultFollowerProxy(bool value) => _followerProxy.SetDefault(value);
 
+    private readonly ChoiceOption _clientScope = table.Add(new ChoiceOption(
+        "raft.client-scope", "node", ["node", "group"], OptionFlags.NotInRedis | OptionFlags.Group,
+        "Whose clients CLIENT LIST and CLIENT KILL cover if they name no id."));
+
+    public bool IsClientScopeGroup => _clientScope.Value == "group";
+
     private readonly EnumOption<FollowerRole> _followerRole = table.Add(new EnumOption<FollowerRole>(
         "raft.follower-role", FollowerRole.Auto,
         [("auto", FollowerRole.Auto), ("master", FollowerRole.Master), ("replica", FollowerRole.Replica)],

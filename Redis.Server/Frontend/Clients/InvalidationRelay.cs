@@ -1,0 +1,230 @@
+using System.Globalization;
+using Raft.Core;
+
+namespace Redis.Server.Frontend;
+
+/// <summary>
+/// CLIENT TRACKING … REDIRECT to a client of another member (the target). The tracking client's node sends the
+/// invalidations over one connection for each such member (a feed). Apply thread only, unless stated otherwise.
+/// </summary>
+/// <remarks>
+/// A lost invalidation would leave a cache stale for ever, so both ends act when a feed fails. The sender closes the
+/// tracking connections. The receiver, which misses the feed's heartbeats, then tells the targets to flush their
+/// caches.
+/// <para>
+/// A request is <c>INVALIDATE feed-id is-first</c>, followed by any number of <c>target count key…</c>. A count of 0
+/// only announces the target. A negative count invalidates everything, and gives the tracking client's RESP version.
+/// The reply lists the targets that have disconnected.
+/// </para>
+/// </remarks>
+internal sealed class InvalidationRelay(
+    IServerHost host, GroupClients group, ClientRegistry clients, Invalidations invalidations, RaftSection options)
+{
+    private const long MaxQueuedBytes = 64 * 1024 * 1024;
+    private const int WordOverhead = 32;
+    private const int HeartbeatsPerTimeout = 4;
+
+    private readonly Dictionary<int, Feed> _feeds = [];
+    private readonly Dictionary<long, Source> _sources = [];
+    private long _nextHeartbeat;
+
+    private long TimeoutMilliseconds => (long)options.ConnectionTimeout.TotalMilliseconds;
+
+    public static InvalidationRelay Of(ClientServices services) => services.Parts.Get(static owner =>
+        new InvalidationRelay(
+            owner.Host, GroupClients.Of(owner), owner.Clients, owner.Invalidations, owner.Options.Raft));
+
+    /// <summary>Relays the invalidations of a session whose target is a client of the given member.</summary>
+    public void Attach(TrackingSession session, Member member)
+    {
+        // Client ids are unique among nodes and restarts, so one also serves as a feed's id.
+        Feed feed = _feeds.GetValueOrDefault(member.Id) ?? (_feeds[member.Id] = new Feed(clients.NextId(), member));
+        feed.Targets.Add(session.Redirect);
+        session.Relay = keys => TryQueue(feed, session, keys);
+        TryQueue(feed, session, []);
+    }
+
+    /// <summary>Delivers the invalidations of another member's request, whose verb has been removed.</summary>
+    public void Receive(CommandArgs args, RespWriter reply)
+    {
+        if (args.Count < 2 || !Numbers.TryParseInteger(args[0], out long id)
+            || !(_sources.TryGetValue(id, out Source? source) || args.Is(1, "1"u8)))
+        {
+            reply.Error("ERR the feed of invalidations is unknown or has timed out"u8);
+            return;
+        }
+
+        source ??= _sources[id] = new Source();
+        source.HeardAt = Platform.TickCount;
+        for (int at = 2; at < args.Count;)
+        {
+            if (at + 2 > args.Count || !Numbers.TryParseInteger(args[at++], out long target)
+                || !Numbers.TryParseInteger(args[at++], out long count) || count > args.Count - at)
+            {
+                reply.Error(Errors.Syntax);
+                return;
+            }
+
+            List<byte[]> keys = [];
+            while (keys.Count < count)
+                keys.Add(args[at++].ToArray());
+
+            source.Targets.Add(target);
+            if (count != 0 && clients.Find(target) is { } client)
+                invalidations.SendRedirected(client.ApplySide, count < 0 ? null : keys, count == -3 ? 3 : 2);
+        }
+
+        long[] gone = [.. source.Targets.Where(target => clients.Find(target) is null)];
+        source.Targets.ExceptWith(gone);
+        reply.ArrayHeader(gone.Length);
+        foreach (long target in gone)
+            reply.Integer(target);
+    }
+
+    /// <summary>Called at each tick of the Raft clock, on its thread, where the counts are only a hint.</summary>
+    public void OnTick()
+    {
+        if (_feeds.Count + _sources.Count > 0 && Platform.TickCount >= _nextHeartbeat)
+        {
+            _nextHeartbeat = Platform.TickCount + (TimeoutMilliseconds / HeartbeatsPerTimeout);
+            host.ApplyLoop.Post(OnHeartbeat);
+        }
+    }
+
+    private void OnHeartbeat()
+    {
+        foreach (Feed feed in _feeds.Values)
+            SendSoon(feed);
+
+        // By this time the sender has closed the tracking connections, so nothing is cached through them afterwards.
+        long silentSince = Platform.TickCount - (2 * TimeoutMilliseconds);
+        foreach ((long id, Source source) in _sources.Where(one => one.Value.HeardAt < silentSince).ToArray())
+        {
+            _sources.Remove(id);
+            foreach (ClientConnection client in source.Targets.Select(clients.Find).OfType<ClientConnection>())
+                invalidations.SendRedirected(client.ApplySide, keys: null, client.ApplySide.ProtocolVersion);
+        }
+    }
+
+    private bool TryQueue(Feed feed, TrackingSession session, IReadOnlyList<byte[]>? keys)
+    {
+        if (!feed.Targets.Contains(session.Redirect))
+            return false;
+
+        feed.QueuedBytes += (2 * WordOverhead) + (keys?.Sum(static key => key.LongLength + WordOverhead) ?? 0);
+        if (feed.QueuedBytes <= MaxQueuedBytes)
+        {
+            feed.Queued.Add(GroupClients.Digits(session.Redirect));
+            feed.Queued.Add(GroupClients.Digits(keys?.Count ?? -session.Client.ProtocolVersion));
+            feed.Queued.AddRange(keys ?? []);
+        }
+
+        SendSoon(feed);
+        return true;
+    }
+
+    private void SendSoon(Feed feed)
+    {
+        if (!feed.IsSending)
+        {
+            feed.IsSending = true;
+            host.ApplyLoop.Post(() => Send(feed));
+        }
+    }
+
+    private void Send(Feed feed)
+    {
+        if (feed.QueuedBytes > MaxQueuedBytes)
+        {
+            End(feed);
+            return;
+        }
+
+        byte[] isFirst = GroupClients.Digits(feed.Connection is null ? 1 : 0);
+        List<byte[]> words = [[.. "INVALIDATE"u8], GroupClients.Digits(feed.Id), isFirst, .. feed.Queued];
+        (feed.Queued, feed.QueuedBytes) = ([], 0);
+        _ = CallAsync(feed, group.BuildRequest(feed.Member, words));
+    }
+
+    private async Task CallAsync(Feed feed, byte[] request)
+    {
+        RespReply? reply = null;
+        try
+        {
+            await Platform.Yield(); // dialing must not hold up the apply thread
+            using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
+            feed.Connection ??= await host.NodeClient.ConnectAsync(feed.Member.Address, login: null, timeout.Token)
+                .ConfigureAwait(false);
+            reply = await feed.Connection.CallAsync(request, timeout.Token).ConfigureAwait(false);
+        }
+        catch (IOException)
+        {
+            // OnReply ends the feed.
+        }
+        finally
+        {
+            host.ApplyLoop.Post(() => OnReply(feed, reply));
+        }
+    }
+
+    private void OnReply(Feed feed, RespReply? reply)
+    {
+        feed.IsSending = false;
+        HashSet<long> gone = [];
+        foreach (RespReply item in reply?.Items ?? [])
+        {
+            if (long.TryParse(item.Text, CultureInfo.InvariantCulture, out long target) && feed.Targets.Remove(target))
+                gone.Add(target);
+        }
+
+        foreach (ClientConnection client in ClientsRedirectedTo(gone))
+            invalidations.BreakRedirect(client.Requests.Tracking!);
+
+        if (reply is not { IsError: false } || feed.Targets.Count == 0)
+            End(feed);
+        else if (feed.QueuedBytes > 0)
+            SendSoon(feed);
+    }
+
+    private void End(Feed feed)
+    {
+        _feeds.Remove(feed.Member.Id);
+        feed.Connection?.Dispose();
+        foreach (ClientConnection client in ClientsRedirectedTo(feed.Targets))
+        {
+            invalidations.BreakRedirect(client.Requests.Tracking!);
+            client.ApplySide.CloseAfterPending();
+        }
+
+        feed.Targets.Clear();
+    }
+
+    private IEnumerable<ClientConnection> ClientsRedirectedTo(HashSet<long> targets) => targets.Count == 0 ? []
+        : clients.All.Where(client => client.Requests.Tracking is { } session && targets.Contains(session.Redirect));
+
+    /// <summary>The sending end. While a request is in flight, only its task uses the connection.</summary>
+    private sealed class Feed(long id, Member member)
+    {
+        public long Id => id;
+
+        public Member Member => member;
+
+        public HashSet<long> Targets { get; } = [];
+
+        public List<byte[]> Queued { get; set; } = [];
+
+        public long QueuedBytes { get; set; }
+
+        public bool IsSending { get; set; }
+
+        public RespClient? Connection { get; set; }
+    }
+
+    /// <summary>The receiving end of a feed.</summary>
+    private sealed class Source
+    {
+        public HashSet<long> Targets { get; } = [];
+
+        public long HeardAt { get; set; }
+    }
+}
