@@ -108,6 +108,12 @@ internal class Command
     public int InScriptsSince { get; init; } = GroupVersion.Oldest;
 
     /// <summary>
+    /// With <see cref="CommandTraits.NodeLocalReply"/>: the first group version in which scripts get the leader's
+    /// reply. Earlier logs do not contain that reply.
+    /// </summary>
+    public int LeaderReplySince { get; init; } = GroupVersion.AgreedLocalReplies;
+
+    /// <summary>
     /// The group version from which the command is allowed above maxmemory. At older versions it is treated as denyoom.
     /// 0 if its behavior has never changed.
     /// </summary>

@@ -142,6 +142,11 @@ internal static class GroupVersion
     /// </summary>
     public const int AgreedLocalReplies = 4;
 
+    /// <summary>
+    /// The same holds for OBJECT ENCODING and REFCOUNT, because a snapshot does not keep the encoding of a string.
+    /// </summary>
+    public const int AgreedEncodings = 5;
+
     /// <summary>The numbers of subscribers are replicated (<see cref="Engine.SubscriberCounts"/>).</summary>
     public const int SubscriberCounts = 5;
 

@@ -12,12 +12,14 @@ internal static class ObjectCommands
     [
         new("object", -2, CommandFlags.None, AclCategories.None,
         [
-            new("encoding", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, Encoding, Keys.At(2, KeyFlags.ReadOnly)),
+            new("encoding", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, Encoding, Keys.At(2, KeyFlags.ReadOnly))
+            { Traits = CommandTraits.NodeLocalReply, LeaderReplySince = GroupVersion.AgreedEncodings },
             new("freq", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, Freq, Keys.At(2, KeyFlags.ReadOnly)),
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Keyspace, Help),
             new("idletime", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, IdleTime, Keys.At(2, KeyFlags.ReadOnly))
             { Traits = CommandTraits.NodeLocalReply },
-            new("refcount", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, RefCount, Keys.At(2, KeyFlags.ReadOnly)),
+            new("refcount", 3, CommandFlags.ReadOnly, AclCategories.Keyspace, RefCount, Keys.At(2, KeyFlags.ReadOnly))
+            { Traits = CommandTraits.NodeLocalReply, LeaderReplySince = GroupVersion.AgreedEncodings },
         ]),
     ];
 

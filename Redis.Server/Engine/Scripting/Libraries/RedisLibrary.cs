@@ -96,7 +96,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         long started = context.CallMeter?.Now ?? 0;
         try
         {
-            if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= GroupVersion.AgreedLocalReplies)
+            if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= command.LeaderReplySince)
                 RunWithLeaderReply(command, args);
             else if (command.Handler is not null)
                 context.Run(command, args);
