@@ -8,6 +8,8 @@ internal sealed class ManyGroups : IPeer
 {
     public const int Count = 100;
 
+    private const int FormingAtOnce = 10;
+
     private readonly RaftNode<long>[] _nodes = new RaftNode<long>[Count];
     private uint _calls;
 
@@ -45,6 +47,10 @@ internal sealed class ManyGroups : IPeer
             _nodes[group] = await RaftNode.StartAsync(
                 new() { Directory = Path.Combine(directory, $"{group}"), Address = all[self], Members = all },
                 new RaftPeer(usesLeases: false));
+
+            // Nodes without a cluster keep dialling each other, and hundreds of them would saturate a small machine.
+            while (group >= FormingAtOnce && !_nodes[group - FormingAtOnce].IsReady)
+                await Task.Delay(20);
         }
     }
 
