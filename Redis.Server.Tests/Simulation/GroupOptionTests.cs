@@ -87,6 +87,19 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    public void AFileRewrittenWithTheDefault_KeepsTheValue()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        RestartAll(cluster, "--timeout 60");
+        SimulatedNode follower = cluster.Nodes.First(node => !node.IsLeader);
+        follower.Call("CONFIG SET timeout 0");
+        follower.Options = "--timeout 0";
+        follower.Restart();
+
+        AssertTimeout(cluster, 0);
+    }
+
+    [Test]
     public void AValueSetWithoutAMajority_AppliesAtOnce_AndSpreadsLater()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

@@ -10,8 +10,8 @@ namespace Redis.Server;
 /// </summary>
 /// <remarks>
 /// A list of values is a count, then names and values, each with its length. An entry is the kind, a node id, whether
-/// that node leads, its configuration, and its new overrides. The snapshot field is a format byte, the overrides, the
-/// number of configurations, and each of them after its node id.
+/// that node leads, its configuration, its new overrides, and its defaults. The snapshot field is a format byte, the
+/// overrides, the number of configurations, and each of them after its node id.
 /// </remarks>
 internal sealed class GroupOptionState : ISnapshotPart
 {
@@ -34,10 +34,11 @@ internal sealed class GroupOptionState : ISnapshotPart
 
     public static GroupOptionState Of(CommandContext context) => context.Parts.Get(static _ => new GroupOptionState());
 
-    public static byte[] BuildEntry(int node, bool leads, OptionValues configuration, OptionValues overrides) =>
+    public static byte[] BuildEntry(
+        int node, bool leads, OptionValues configuration, OptionValues overrides, OptionValues defaults) =>
     [
         EntryPayload.GroupOptions, .. Encode(node), leads ? (byte)1 : (byte)0, .. Encode(configuration),
-        .. Encode(overrides),
+        .. Encode(overrides), .. Encode(defaults),
     ];
 
     /// <summary>The values other than defaults that a node has announced; null if it has not done so.</summary>
@@ -48,13 +49,16 @@ internal sealed class GroupOptionState : ISnapshotPart
         PayloadReader reader = new(payload, 1);
         (int node, bool leads) = (reader.Int(), reader.Byte() != 0);
         OptionValues configuration = ReadValues(ref reader), previous = ConfigurationOf(node) ?? configuration;
-        OptionValues added = ReadValues(ref reader);
+        OptionValues added = ReadValues(ref reader), defaults = ReadValues(ref reader);
         foreach ((string name, string value) in Overrides)
         {
             // A file that now has the override's own value was saved by CONFIG REWRITE, perhaps on this node only.
             string? configured = configuration.GetValueOrDefault(name);
-            if (configured != previous.GetValueOrDefault(name) && configured != value)
+            if (configured != previous.GetValueOrDefault(name)
+                && (configured ?? defaults.GetValueOrDefault(name)) != value)
+            {
                 Overrides = Overrides.Remove(name);
+            }
         }
 
         Overrides = Overrides.SetItems(added);

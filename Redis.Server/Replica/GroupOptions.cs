@@ -95,7 +95,9 @@ internal sealed class GroupOptions
     private bool Propose(Action<bool> done)
     {
         OptionValues proposed = _pending;
-        byte[] entry = GroupOptionState.BuildEntry(_self.NodeId, Leads, _configuration, proposed);
+        OptionValues defaults =
+            GroupOptionState.NoValues.SetItems(Options.Select(one => KeyValuePair.Create(one.Name, one.DefaultText)));
+        byte[] entry = GroupOptionState.BuildEntry(_self.NodeId, Leads, _configuration, proposed, defaults);
         bool isProposed = _consensus.ProposeViaLeader(entry, fate =>
         {
             _proposalsInFlight--;
