@@ -55,6 +55,26 @@ internal sealed class BusyNodeLinkTests
     }
 
     [Test]
+    public void ALaggingNode_ClosesALinkWithARevokedPassword_OnceItHasCaughtUp([Values] bool isRevoked)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = Password });
+        SimulatedClient admin = LogIn(cluster[1]);
+        admin.Call("ACL SETUSER default >old");
+        cluster[3].Configure("raft.cluster-password", "old");
+        cluster.Converge();
+        cluster[2].StallApply();
+        cluster.RunFor(10);
+        if (isRevoked)
+            Assert.That(admin.Call("ACL SETUSER default <old"), Is.EqualTo("OK"));
+
+        AssertReconnects(cluster, 2, from: 3);
+        cluster[2].StallApply(false);
+        cluster.RunFor(2000);
+
+        Assert.That(cluster[3].Server.Host.Mesh.IsConnected(2), Is.EqualTo(!isRevoked));
+    }
+
+    [Test]
     public void ALargeWrite_IsReplicatedWhileNoNodeApplies([Values(1, 2)] int node)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = Password });

@@ -16,6 +16,9 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
     /// <summary>The negotiated protocol version.</summary>
     public required int Version { get; init; }
 
+    /// <summary>The peer's login, if its password is another than this node sends; otherwise null.</summary>
+    private ClientLogin? UnverifiedLogin { get; init; }
+
     /// <summary>
     /// Validates <c>RAFT.PEER version cluster-id from-id to-id address [PROXY]</c>. Returns false with the reason if
     /// the peer is refused.
@@ -42,7 +45,7 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
         handshake = refusal.Length == 0
             ? new InboundPeerHandshake((int)from, Encoding.Latin1.GetString(args[5]), purpose,
                 client.Session.PeerUser ?? client.Session.User, services)
-            { Version = PeerHandshake.Negotiate(version) }
+            { Version = PeerHandshake.Negotiate(version), UnverifiedLogin = UnverifiedLoginOf(client) }
             : null;
         return handshake is not null;
     }
@@ -79,13 +82,46 @@ internal sealed class InboundPeerHandshake(int from, string address, PeerPurpose
             if (services.Host.WasRemoved(from))
                 return; // removed after its handshake
 
-            await ReceiveAsync(transport).ConfigureAwait(false);
+            Task receiving = ReceiveAsync(transport);
+            if (UnverifiedLogin is { } login)
+                _ = VerifyAsync(login, transport, receiving);
+
+            await receiving.ConfigureAwait(false);
         }
         finally
         {
             services.Users.Deleted -= CloseIfRevoked;
             services.Users.Changed -= OnUserChanged;
             services.Membership.MemberRemoved -= OnMemberRemoved;
+        }
+    }
+
+    private static ClientLogin? UnverifiedLoginOf(ClientConnection client) =>
+        client.Services.ReplicatesUsers && client.Session.Login is { Password.Length: > 0 } login
+        && (client.Services.Options.PeerCredentials is not { } own
+            || login.Password != AclPassword.Hash(ByteText.Encode(own.Password))) ? login : null;
+
+    /// <summary>
+    /// <see cref="PeerLogin"/> cannot wait for the current users, so it may have accepted a revoked password. This
+    /// checks the login again once this node has caught up.
+    /// </summary>
+    private async Task VerifyAsync(ClientLogin login, Transport transport, Task receiving)
+    {
+        while (!receiving.IsCompleted)
+        {
+            Completion<bool> caughtUp = new();
+            if (services.Host.Admission.State == NodeState.Up
+                && services.Host.Consensus.ReadBarrier(hasPassed => caughtUp.SetResult(hasPassed))
+                && await caughtUp.Task.ConfigureAwait(false))
+            {
+                AclRights rights = login.User.Rights;
+                if (!rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(login.Password)))
+                    transport.Close();
+
+                return;
+            }
+
+            await Platform.Delay(services.Options.Raft.ElectionTimeout).ConfigureAwait(false);
         }
     }
 
