@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Core;
+using Redis.Server.Engine;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
 
@@ -172,6 +173,41 @@ internal sealed class SimulatedArchiveTests
         Assert.That(entries.Select(entry => entry.Index),
             Is.Ordered.Descending.And.Unique.And.Contain(second.First).And.Contain(second.Last));
         Assert.That(Store.Reads - before, Is.EqualTo(1));
+    }
+
+    [Test]
+    public void AnArchiveThatAnEarlierReleaseBegan_GetsASnapshot_OnceAllNodesAgree([Values] bool isEarlier)
+    {
+        Write(2);
+        _cluster[2].Call("RAFT.DEBUG EXEC SET imported 1");
+        _cluster[3].Call("RAFT.DEBUG EXEC SET imported 2");
+        Assert.That(_cluster[1].Call("RAFT.COMPARE"), Does.Contain("no-majority"));
+        if (isEarlier)
+            LowerFirstVersion();
+
+        _cluster[1].Compact();
+        _cluster.RunFor(3000);
+        Assert.That(Store.Archive.Where(file => file.IsBase), Is.Empty);
+
+        _cluster[3].Call("RAFT.DEBUG EXEC SET imported 1");
+        _cluster.RunFor(35_000);
+
+        Assert.That(Store.Archive.Where(file => file.IsBase)
+            .Select(file => Store.Files[$"{file}"].AsSpan().IndexOf("imported"u8) > 0),
+            Is.EqualTo(Enumerable.Repeat(true, isEarlier ? 1 : 0)));
+        AssertRestorable();
+    }
+
+    private void LowerFirstVersion()
+    {
+        string name = $"{Store.Archive.Single(file => file.First == 1)}";
+        using MemoryStream stored = new(Store.Files[name]);
+        using ArchiveSegment segment = new(GroupId, default);
+        byte[] version = [EntryPayload.Version, GroupVersion.ArchivedImports - 1];
+        foreach (LogEntry entry in ArchiveSegment.Read(stored).Entries)
+            segment.Add(entry.Payload.Span is [EntryPayload.Version, _] ? entry with { Payload = version } : entry);
+
+        Store.Put(name, segment.WriteTo, _ => { });
     }
 
     private void Write(int count)

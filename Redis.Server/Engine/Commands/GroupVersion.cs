@@ -72,6 +72,9 @@ internal static class GroupVersion
     /// <summary>The leader completes a full sync only after it has loaded the copy itself.</summary>
     public const int CheckedFullSyncs = 5;
 
+    /// <summary>A group that imports data at its bootstrap begins its log archive with a snapshot.</summary>
+    public const int ArchivedImports = 5;
+
     /// <summary>
     /// SORT … BY … LIMIT and GEOSEARCH … COUNT break ties as Redis does, and send the result to Redis replicas.
     /// </summary>

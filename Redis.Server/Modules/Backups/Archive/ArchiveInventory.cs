@@ -84,6 +84,16 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         StartsOf(_backups).Take(1).Concat(Bases().Where(start => store.IsAtomic || start.Verify()).Take(1))
             .MaxBy(start => (start.Time, start.Index));
 
+    /// <summary>Whether a restore would replay from the empty state, although the group may have had data.</summary>
+    public bool MayLackImport()
+    {
+        bool mayLack = false;
+        if (Files.FindLast(file => file is { IsBase: false, First: 1 }) is { } first && IsIntact(first))
+            store.Read($"{first}", file => mayLack = ArchiveSegment.MayLackImport(ArchiveSegment.Read(file).Entries));
+
+        return mayLack && NewestStart() is null;
+    }
+
     /// <summary>
     /// The last entry that a replay reaches from the newest start, or else from the empty state. A segment that ends
     /// after <paramref name="verified"/> is read first, because a leader that was killed may have left it truncated.

@@ -73,6 +73,14 @@ internal sealed class ArchiveSegment : IDisposable
         return new LogExcerpt(groupId, previous.Id, previous.Time, Decode(bytes, (int)file.Position, length, previous));
     }
 
+    /// <summary>
+    /// Whether a log that begins with these entries may have been begun by a release that imported data into its first
+    /// snapshot, and yet kept the entries before that snapshot. The log itself does not show such an import.
+    /// </summary>
+    public static bool MayLackImport(IEnumerable<LogEntry> entries) => entries
+        .FirstOrDefault(entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Version, _] })
+        .Payload.Span is [_, < GroupVersion.ArchivedImports];
+
     /// <summary>Appends a copy of the log's next entry.</summary>
     public void Add(in LogEntry entry)
     {

@@ -38,6 +38,8 @@ internal sealed class ArchiveTerm : IDisposable
     private long? _uploadedAt;
     private long? _baseAt;
     private bool _isStoreFull;
+    private bool _isImportCheckDue;
+    private bool _isImportCovered;
     private long _loggedGapEnd;
     private long _lackedFilesAt;
     private volatile bool _lacksBackup;
@@ -176,7 +178,30 @@ internal sealed class ArchiveTerm : IDisposable
         }
     }
 
+    /// <summary>
+    /// Stores a snapshot if an earlier release has begun the archive without one, because imported keys are in no
+    /// entry. This node may lack them too, so it first has to agree with all voters. Tried once per inspection.
+    /// </summary>
+    /// <exception cref="IOException">The store has failed.</exception>
+    public void CoverImport()
+    {
+        if (!_isImportCheckDue || _services.Host.LatestSnapshot.Last.Index == 0 || !AgreesWithAllVoters())
+            return;
+
+        _isImportCheckDue = false;
+        _inventory.Refresh();
+        if (_inventory.MayLackImport())
+            WriteBase(after: 0);
+
+        _isImportCovered = true;
+    }
+
     public void Dispose() => _writer.Dispose();
+
+    private bool AgreesWithAllVoters() => Consensus.Read((server, _) => server.Configuration.Members.Count == 1
+        || (_services.Host.Replica.Digests.Latest is { } latest
+            && server.Configuration.Members.All(member => !member.IsVoter || latest.Agreeing.Contains(member.Id))),
+        false);
 
     private bool HasElapsed(long? since, int intervals) =>
         since is not { } timestamp || Platform.ElapsedSince(timestamp) >= Interval * intervals;
@@ -198,7 +223,7 @@ internal sealed class ArchiveTerm : IDisposable
             return; // a store need not permit listing, and the upload reports an outage
         }
 
-        _isBudgetDue = true;
+        (_isBudgetDue, _isImportCheckDue) = (true, !_isImportCovered);
         _lacksBackup = scheduledAt > 0 && !_inventory.HasBackupSince(scheduledAt);
         if (index >= Position.Index)
         {

@@ -28,6 +28,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     public const string ThreadName = "log archive";
 
     private const string UploadFailure = "The log cannot be archived";
+    private const string BaseFailure = "The first snapshot of the log archive cannot be stored";
     private const string BudgetFailure = "The log archive cannot be kept within backup-archive-max-size";
 
     /// <summary>How long the archive may be overdue before <see cref="Warning"/> reports it.</summary>
@@ -46,6 +47,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     private bool _isWoken;
     private long _enabledAt;
     private long? _failureLoggedAt;
+    private long? _baseFailureLoggedAt;
     private long? _budgetFailureLoggedAt;
 
     // Null unless this node leads.
@@ -164,6 +166,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
                         logger.LogInformation("The log is archived again, up to {Entry}", term.Position);
 
                     _failureLoggedAt = null;
+                    Attempt(term.CoverImport, BaseFailure, ref _baseFailureLoggedAt);
                     Attempt(term.EnforceBudget, BudgetFailure, ref _budgetFailureLoggedAt);
                 }
             }

@@ -46,6 +46,12 @@ internal sealed class GroupReplay(
     {
         string path = Path.Combine(directory, ReplayNode.SnapshotName);
         (string name, string groupId, LogPoint start) = FetchBase(path);
+        if (start.Index == 0 && ArchiveSegment.MayLackImport(history.Read(group, 0, start, [])))
+        {
+            context.Report($"warning: group {group} was formed by 0.3.0 or earlier, and has no snapshot that is as old "
+                + "as the target. If it began with an RDB or append-only file, the result lacks the keys of that file");
+        }
+
         using ReplayNode node = new(context, directory, groupId, start.Id, stop);
         List<string> problems = [];
         using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems).GetEnumerator();
