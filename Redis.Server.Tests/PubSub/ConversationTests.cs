@@ -3,9 +3,14 @@ using Redis.Server.Tests.Wire;
 
 namespace Redis.Server.Tests.PubSub;
 
-/// <summary>Whole conversations of several clients, word for word as with a real redis-server 7.0.</summary>
-[TestFixture]
-internal sealed class ConversationTests : SingleNode
+/// <summary>
+/// Whole conversations of several clients, word for word as with a real redis-server 7.0. With three nodes, each client
+/// connects to the next one.
+/// </summary>
+[TestFixture(1)]
+[TestFixture(3, Category = "Long")]
+internal sealed class ConversationTests(int nodes)
+    : SharedCluster(nodes, "--raft.election-timeout", "5000", "--raft.client-scope", "group")
 {
     [TestCase("""
         a: SUBSCRIBE c1 c2 c1
@@ -215,16 +220,22 @@ internal sealed class ConversationTests : SingleNode
         """, TestName = "What a pause of writes lets pass")]
     public async Task AConversation_MatchesRedis(string script)
     {
-        NewerReplies.AssertAlike(await HeardFromAsync(Node.Port, script),
-            await HeardFromAsync(OracleServer.Port, script));
+        NewerReplies.AssertAlike(await HeardFromAsync([.. Cluster.Nodes.Select(node => node.Port)], script),
+            await HeardFromAsync([OracleServer.Port], script));
     }
 
-    private static async Task<IReadOnlyList<string>> HeardFromAsync(int port, string script)
+    private async Task<IReadOnlyList<string>> HeardFromAsync(int[] ports, string script)
     {
-        using TestClient clean = await TestClient.ConnectAsync(port);
+        using TestClient clean = await TestClient.ConnectAsync(ports[0]);
         await clean.AskAsync("FLUSHALL");
-        using Conversation conversation = new(port);
+        await Eventually.TrueAsync("earlier subscribers to be gone", async () =>
+            await clean.AskAsync("PUBSUB", "CHANNELS") == "[]" && await clean.AskAsync("PUBSUB", "NUMPAT") == ":0"
+            && await clean.AskAsync("PUBSUB", "SHARDCHANNELS") == "[]");
+        using Conversation conversation = new(ports);
         await conversation.HoldAsync(script);
-        return conversation.Heard;
+
+        // Only the node that ran a read tells of keymiss (docs/commands.md).
+        return Cluster.Nodes.Count == 1 ? conversation.Heard
+            : [.. conversation.Heard.Where(line => !line.Contains("keymiss", StringComparison.Ordinal))];
     }
 }

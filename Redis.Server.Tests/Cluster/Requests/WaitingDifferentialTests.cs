@@ -7,7 +7,7 @@ using Redis.Server.Tests.Oracle;
 namespace Redis.Server.Tests.Cluster;
 
 /// <summary>
-/// Several clients of a three-node cluster, some of them blocked. After each line, each gets the same replies as from a
+/// Clients at different nodes of a cluster, some of them blocked. After each line, each gets the same replies as from a
 /// real redis-server, in RESP2 and RESP3, and the nodes end up equal. Covers written conversations
 /// (Oracle/WaitingCases) and generated ones.
 /// </summary>
@@ -50,7 +50,7 @@ internal sealed class WaitingDifferentialTests()
         Words.Command("DEL", Words.Some(1, 3, Key)));
 
     [Test]
-    public async Task WrittenConversations_AreAnsweredAsByRedis([Values(2, 3)] int version)
+    public async Task WrittenConversations_AreAnsweredAsByRedis([Values(2, 3)] int version, [Values] bool isSpread)
     {
         TestNode leader = await Cluster.LeaderAsync();
         StringBuilder differences = new();
@@ -59,8 +59,9 @@ internal sealed class WaitingDifferentialTests()
         {
             foreach (string block in (await File.ReadAllTextAsync(path)).Split("\n\n"))
             {
-                differences.Append(
-                    FindDifference(block.Split('\n', StringSplitOptions.RemoveEmptyEntries), leader, version));
+                string[] lines = block.Split('\n', StringSplitOptions.RemoveEmptyEntries);
+                int[] ports = isSpread && !lines.Any(UnblocksInTransaction) ? PortsFrom(version) : [leader.Port];
+                differences.Append(FindDifference(lines, ports, version));
             }
         }
 
@@ -71,19 +72,25 @@ internal sealed class WaitingDifferentialTests()
     [Test]
     public async Task GeneratedConversations_AreAnsweredAsByRedis()
     {
-        TestNode leader = await Cluster.LeaderAsync();
         Gen<string[]> conversations =
             Gen.ArrayOf(Gen.Choose(0, 3).SelectMany(_ => Requests,
                 (client, request) => $"{(char)('p' + client)}: {request}"), Lines);
         int number = 0;
         foreach (string[] conversation in conversations.Sample(Generated, new Rnd(20_260_101), 100))
-            Assert.That(FindDifference(conversation, leader, number++ % 2 + 2, isGenerated: true), Is.Empty);
+            Assert.That(FindDifference(conversation, PortsFrom(number), number++ % 2 + 2, isGenerated: true), Is.Empty);
         await Cluster.AssertAlikeAsync();
     }
 
-    private static string FindDifference(string[] lines, TestNode leader, int version, bool isGenerated = false)
+    /// <summary>In MULTI, CLIENT UNBLOCK reaches only the clients of its own node (docs/commands.md).</summary>
+    private static bool UnblocksInTransaction(string line) =>
+        line.Contains("MULTI", StringComparison.Ordinal) && line.Contains("CLIENT UNBLOCK", StringComparison.Ordinal);
+
+    private int[] PortsFrom(int first) =>
+        [.. Enumerable.Range(first, Cluster.Nodes.Count).Select(i => Cluster.Nodes[i % Cluster.Nodes.Count].Port)];
+
+    private static string FindDifference(string[] lines, int[] ports, int version, bool isGenerated = false)
     {
-        using WaitingClients ours = new(leader.Port, version), theirs = new(OracleServer.Port, version);
+        using WaitingClients ours = new(ports, version), theirs = new([OracleServer.Port], version);
         StringBuilder said = new();
         (string Heard, int Waiting) heard = ("", 0);
         for (int i = 0; i < lines.Length; i++)

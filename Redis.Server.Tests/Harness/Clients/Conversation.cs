@@ -5,9 +5,9 @@ namespace Redis.Server.Tests.Harness;
 
 /// <summary>
 /// Several named clients of one server, and what each receives: replies and push messages in wire order. A client whose
-/// name ends in 3 uses RESP3.
+/// name ends in 3 uses RESP3. Given the ports of several nodes, the clients connect to them in turn.
 /// </summary>
-internal sealed class Conversation(int port) : IDisposable
+internal sealed class Conversation(params int[] ports) : IDisposable
 {
     private readonly SortedDictionary<string, TestClient> _clients = new(StringComparer.Ordinal);
     private int _sync;
@@ -68,7 +68,7 @@ internal sealed class Conversation(int port) : IDisposable
     {
         if (_clients.TryGetValue(name, out TestClient? known))
             return known;
-        TestClient client = await TestClient.ConnectAsync(port);
+        TestClient client = await TestClient.ConnectAsync(ports[_clients.Count % ports.Length]);
         _clients.Add(name, client);
         if (name.EndsWith('3'))
             await client.CallAsync("HELLO", "3");
@@ -84,6 +84,13 @@ internal sealed class Conversation(int port) : IDisposable
     {
         string name = _clients.First(entry => entry.Value == speaker).Key;
         await HearAsync(name, speaker);
+        foreach (int port in ports.Length > 1 ? ports : [])
+        {
+            // A read makes the node apply what is committed.
+            using TestClient reader = await TestClient.ConnectAsync(port);
+            await reader.CallAsync("DBSIZE");
+        }
+
         foreach ((string other, TestClient client) in _clients.Prepend(new(name, speaker)).ToArray())
         {
             if (_clients.ContainsKey(other))

@@ -5,7 +5,8 @@ using System.Text;
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
-/// Named clients of one server, some of which may be blocked. Records what each receives after each line.
+/// Named clients, some of which may be blocked. They connect to the given ports in turn. Records what each receives
+/// after each line.
 /// </summary>
 internal sealed class WaitingClients : IDisposable
 {
@@ -13,15 +14,16 @@ internal sealed class WaitingClients : IDisposable
     private readonly Dictionary<string, string> _ids = [];
     private readonly Dictionary<string, int> _unanswered = [];
     private readonly SortedDictionary<string, string> _heard = new(StringComparer.Ordinal);
-    private readonly OracleConnection _control;
-    private readonly int _port;
+    private readonly OracleConnection[] _controls;
+    private readonly int[] _ports;
     private readonly int _version;
 
-    public WaitingClients(int port, int version)
+    public WaitingClients(int[] ports, int version)
     {
-        (_port, _version) = (port, version);
-        _control = new OracleConnection(port, version);
-        _control.Run([new Request("FLUSHALL")]);
+        (_ports, _version) = (ports, version);
+        _controls = [.. ports.Select(port => new OracleConnection(port, version))];
+        Until(() => Waiting == 0); // the clients of an earlier conversation
+        _controls[0].Run([new Request("FLUSHALL")]);
     }
 
     /// <summary>
@@ -60,9 +62,9 @@ internal sealed class WaitingClients : IDisposable
     /// </summary>
     public (string Heard, int Waiting) CollectNow()
     {
-        // Within one event-loop iteration Redis writes in any order; the second PING is answered in a later one.
-        _control.Run([new Request("PING")]);
-        _control.Run([new Request("PING")]);
+        // Within one event-loop iteration Redis writes in any order; the second read is answered in a later one.
+        CatchUp();
+        CatchUp();
         Listen();
         return (Heard, Waiting);
     }
@@ -80,21 +82,17 @@ internal sealed class WaitingClients : IDisposable
 
     public void Dispose()
     {
-        _control.Dispose();
-        foreach (OracleConnection client in _clients.Values)
+        foreach (OracleConnection client in _controls.Concat(_clients.Values))
             client.Dispose();
     }
 
-    private int Waiting
+    private int Waiting => _controls.Sum(control =>
     {
-        get
-        {
-            const string Field = "blocked_clients:";
-            string info = _control.Run([new Request("INFO", "clients")])[0].AsString;
-            return int.Parse(info[(info.IndexOf(Field, StringComparison.Ordinal) + Field.Length)..].Split('\r')[0],
-                CultureInfo.InvariantCulture);
-        }
-    }
+        const string Field = "blocked_clients:";
+        string info = control.Run([new Request("INFO", "clients")])[0].AsString;
+        return int.Parse(info[(info.IndexOf(Field, StringComparison.Ordinal) + Field.Length)..].Split('\r')[0],
+            CultureInfo.InvariantCulture);
+    });
 
     private string Heard => string.Join(" | ", _heard.Select(pair => $"{pair.Key}: {pair.Value}"));
 
@@ -102,8 +100,11 @@ internal sealed class WaitingClients : IDisposable
     {
         Stopwatch waited = Stopwatch.StartNew();
         for (Listen(); !isDone() && waited.Elapsed < Eventually.Limit; Listen())
-            _control.Run([new Request("PING")]);
+            CatchUp();
     }
+
+    /// <summary>Makes every node apply what is committed.</summary>
+    private void CatchUp() => Array.ForEach(_controls, control => control.Run([new Request("DBSIZE")]));
 
     private void Listen()
     {
@@ -121,7 +122,7 @@ internal sealed class WaitingClients : IDisposable
     {
         if (_clients.TryGetValue(name, out OracleConnection? known))
             return known;
-        OracleConnection client = new(_port, _version);
+        OracleConnection client = new(_ports[_clients.Count % _ports.Length], _version);
         _ids.Add(name, client.Run([new Request("CLIENT", "ID")])[0].AsString);
         _clients.Add(name, client);
         _unanswered.Add(name, 0);
