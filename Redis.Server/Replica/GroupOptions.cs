@@ -84,7 +84,7 @@ internal sealed class GroupOptions
     }
 
     private static OptionValues ValuesOf(IEnumerable<Option> options) =>
-        GroupOptionState.NoValues.SetItems(options.Select(option => KeyValuePair.Create(option.Name, option.Text)));
+        GroupOptionState.NoValues.SetItems(options.Select(option => KeyValuePair.Create(option.Name, option.FullText)));
 
     private void ReadConfiguration()
     {
@@ -123,7 +123,7 @@ internal sealed class GroupOptions
         _isDueAsLeader = _isDueAsFollower || !IsAnnouncedAs(GroupOptionState.Leader);
         foreach (Option option in Options)
         {
-            string before = option.Text, value = ValueOf(option.Name) ?? option.DefaultText;
+            string before = option.FullText, value = ValueOf(option.Name) ?? option.DefaultText;
             if (value == before)
                 continue;
 

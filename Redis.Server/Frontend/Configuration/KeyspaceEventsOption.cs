@@ -34,7 +34,9 @@ internal sealed class KeyspaceEventsOption(string name, OptionFlags flags, strin
 
     public override string Accepts => "letters of Ag$lshzxeKEtmdnocaSTIV";
 
-    public override IEnumerable<string> FileLines => [$"{Name} {ConfigTokenizer.Quote(LettersOf(Value, default))}"];
+    public override string FullText => LettersOf(Value, default);
+
+    public override IEnumerable<string> FileLines => [$"{Name} {ConfigTokenizer.Quote(FullText)}"];
 
     protected override string? Parse(IReadOnlyList<string> words, out KeyspaceEventClasses value)
     {

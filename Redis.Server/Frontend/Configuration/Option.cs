@@ -26,6 +26,9 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
     /// <summary>The current value as CONFIG GET returns it.</summary>
     public abstract string Text { get; }
 
+    /// <summary>The value as CONFIG SET takes it, including what Redis omits from <see cref="Text"/>.</summary>
+    public virtual string FullText => Text;
+
     public abstract string DefaultText { get; }
 
     public bool IsDefault => Text == DefaultText;

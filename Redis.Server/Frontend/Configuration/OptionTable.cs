@@ -109,9 +109,9 @@ internal sealed class OptionTable
                 return refusal;
 
             object?[] captured = [.. targets.Select(t => t.Capture())];
-            string[] before = [.. targets.Select(t => t.Text)];
+            string[] before = [.. targets.Select(t => t.FullText)];
             refusal = SetAll(pairs, targets) ?? CheckConstraints(targets);
-            List<Option> changed = [.. targets.Where((t, i) => t.Text != before[i])];
+            List<Option> changed = [.. targets.Where((t, i) => t.FullText != before[i])];
             // A Volatile option names a file whose content may have changed, so it is applied even with the same value.
             List<Option> applied = targets.FindAll(t => t.Has(OptionFlags.Volatile) || changed.Contains(t));
             refusal ??= Apply(applied);
