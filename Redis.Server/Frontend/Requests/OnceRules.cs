@@ -39,6 +39,7 @@ internal static class OnceRules
         return queue.IsOpen ? OneTokenPerTransactionError
             : innerCommand is not null && (innerCommand == OnceCommand.Row
                 || TransactionControl.IsControl(innerCommand, queue)
+                || innerCommand.Name == "raft.restore" // its replies depend on each node's memory and speed
                 || ChangesClusterFromNode(innerCommand)) ? TokenNotAllowedError(innerCommand)
             : null;
     }
