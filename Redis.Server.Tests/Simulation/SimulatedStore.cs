@@ -32,6 +32,11 @@ internal sealed class SimulatedStore : IBackupStore
 
     public bool IsAtomic => false;
 
+    /// <summary>Whether it reports its free space, as a directory does.</summary>
+    public bool ReportsSpace { get; set; }
+
+    public long? FreeBytes => ReportsSpace ? Capacity - Size : null;
+
     public void Heal() => (IsDown, Capacity, Latency) = (false, long.MaxValue, NormalLatency);
 
     /// <summary>Makes this the destination of a node that is starting.</summary>

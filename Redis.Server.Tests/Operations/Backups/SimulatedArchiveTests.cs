@@ -44,6 +44,25 @@ internal sealed class SimulatedArchiveTests
     }
 
     [Test]
+    public void ByDefault_EntriesAreDeletedOnlyWhenSpaceRunsShort()
+    {
+        Assert.That(_cluster.Leader.Call("CONFIG GET backup-archive-max-size"), Does.Not.Match("[1-9]"));
+        (Store.Capacity, Store.ReportsSpace) = (20 * WriteBytes, true);
+        BackUp();
+        Write(14);
+        Assert.That(ArchiveCatalog.Ranges(Store.Archive).Single().First, Is.EqualTo(1));
+
+        Write(10);
+        Assert.That(Store.FreeBytes, Is.GreaterThan(WriteBytes));
+        AssertRestorable();
+        AssertNoAlarm();
+    }
+
+    [Test]
+    public void ARestore_CannotHaveAToken() => Assert.That(
+        _cluster.Leader.Call("RAFT.ONCE token RAFT.RESTORE CHECK 1"), Does.Contain("cannot have a token"));
+
+    [Test]
     public void TheBudget_DeletesNothingBehindADamagedBackup()
     {
         Write(3);

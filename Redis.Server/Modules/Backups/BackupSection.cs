@@ -33,8 +33,8 @@ internal sealed class BackupSection(OptionTable table)
     public TimeSpan ArchiveEvery => TimeSpan.FromSeconds(_archiveEvery.Value);
 
     private readonly MemoryOption _archiveMaxSize = table.Add(new MemoryOption(
-        "backup-archive-max-size", 10L << 30, 0, OptionFlags.NotInRedis,
-        "How much archived log each group keeps; beyond it the oldest is deleted. 0: no limit."));
+        "backup-archive-max-size", 0, 0, OptionFlags.NotInRedis,
+        "How much archived log each group keeps; beyond it the oldest is deleted. 0: as much as fits."));
 
     public long ArchiveMaxSize => _archiveMaxSize.Value;
 

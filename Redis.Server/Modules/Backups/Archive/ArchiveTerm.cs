@@ -132,14 +132,17 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     /// <summary>
-    /// Keeps the archived log within backup-archive-max-size. Entries can only be deleted up to a snapshot, so one is
-    /// stored after each half of the budget, unless a backup has come first.
+    /// Keeps the archived log within backup-archive-max-size and the store's space. Entries can only be deleted up to a
+    /// snapshot, so one is stored after each half of the budget, unless a backup has come first.
     /// </summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public void EnforceBudget()
     {
-        long budget = _services.Options.Backups.ArchiveMaxSize;
-        if (budget == 0 || !(_isBudgetDue || _bytesUntilBudgetCheck < 0) || !_isCurrent())
+        if (!(_isBudgetDue || _bytesUntilBudgetCheck < 0) || !_isCurrent())
+            return;
+
+        long budget = _services.Options.Backups.ArchiveMaxSize is > 0 and long size ? size : long.MaxValue;
+        if (budget == long.MaxValue && _store.FreeBytes is null)
             return;
 
         (_isBudgetDue, _bytesUntilBudgetCheck) = (false, budget / 8);
@@ -148,9 +151,13 @@ internal sealed class ArchiveTerm : IDisposable
         if (_isBudgetDue)
             return;
 
-        // Leave half of the space to backups, and to the node itself if this is its own disk.
+        // Leave space for the next backup, and for a snapshot of the node if this is its own disk.
         if (_store.FreeBytes is { } free)
-            budget = Math.Min(budget, (free + _inventory.LogBytesAfter(0)) / 2);
+        {
+            long space = free + _inventory.LogBytesAfter(0);
+            long reserve = Math.Clamp(2 * _services.Host.LatestSnapshot.Size, space / 5, space / 2);
+            budget = Math.Min(budget, space - reserve);
+        }
 
         _bytesUntilBudgetCheck = budget / 8;
         if (_inventory.LogBytesAfter(0) <= budget / 2)

@@ -29,7 +29,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
 
     private const string UploadFailure = "The log cannot be archived";
     private const string BaseFailure = "The first snapshot of the log archive cannot be stored";
-    private const string BudgetFailure = "The log archive cannot be kept within backup-archive-max-size";
+    private const string BudgetFailure = "The log archive cannot be kept within its size limit";
 
     /// <summary>How long the archive may be overdue before <see cref="Warning"/> reports it.</summary>
     private const double LateSeconds = 30;

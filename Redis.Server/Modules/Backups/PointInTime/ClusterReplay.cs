@@ -1,3 +1,5 @@
+using Raft.Core;
+
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
@@ -18,11 +20,13 @@ internal sealed class ClusterReplay(
     /// <summary>A group without slots counts as shut down if its log ends this long before the cluster's.</summary>
     private const long RetiredAfter = 5 * TimeSpan.MillisecondsPerMinute;
 
-    /// <summary>The slots that a group owned.</summary>
-    public static int[] SlotsOf(ReplayedGroup group) => group.Topology is not { } topology
-        ? [.. Enumerable.Range(0, KeySlot.Count)]
-        : [.. topology.Own.Ranges.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1))
-            .Order()];
+    /// <summary>The difference between the clocks of groups up to which no migrating key is lost.</summary>
+    private const long ClockTolerance = TimeSpan.MillisecondsPerSecond;
+
+    /// <summary>The owner and the migration target of each slot.</summary>
+    /// <exception cref="FormatException">Two groups own the same slot.</exception>
+    public static SlotPlan PlanOf(IEnumerable<ReplayedGroup> groups) =>
+        new([.. groups.Select(group => new ShardGroup(group.GroupId, group.Ranges, []))]);
 
     /// <param name="cluster">
     /// A prefix of a group's id, or empty. If the target is a log index, it refers to this group's log.
@@ -54,6 +58,33 @@ internal sealed class ClusterReplay(
         }
     }
 
+    /// <summary>The slots of which a group may have keys, or only those in which it has a certain role.</summary>
+    private static int[] SlotsOf(ReplayedGroup group, SlotRole? role = null) =>
+        [.. group.Ranges.Where(range => role is null || range.Role == role)
+            .SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Order()];
+
+    /// <summary>Whether each assigned slot has exactly one owner, which may be migrating it.</summary>
+    private static bool OwnAllSlots(List<ReplayedGroup> groups)
+    {
+        int[] stable = [.. groups.SelectMany(group => SlotsOf(group, SlotRole.Stable))];
+        int count = groups.SelectMany(group => SlotsOf(group)).Distinct().Count();
+        return stable.Distinct().Count() == stable.Length
+            && !groups.Exists(group => group.Topology?.AssignedSlotCount > count);
+    }
+
+    /// <summary>Marks those of a group's slots as importing that their source has not given up.</summary>
+    private static ReplayedGroup ImportAgain(ReplayedGroup group, HashSet<int> slotsOfSources)
+    {
+        List<SlotRange> ranges = [];
+        foreach (SlotRange range in group.Ranges)
+        {
+            for (int slot = range.First; slot <= range.Last; slot++)
+                SlotRange.Add(ranges, slot, slotsOfSources.Contains(slot) ? SlotRole.Importing : range.Role, 0);
+        }
+
+        return group with { Ranges = ranges };
+    }
+
     /// <summary>
     /// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment.
     /// The keys of a migrating slot could then be in both groups or in neither. So no slot may be marked as migrating,
@@ -61,7 +92,7 @@ internal sealed class ClusterReplay(
     /// </summary>
     private static bool AgreeOnSlots(List<ReplayedGroup> groups)
     {
-        int[] slots = [.. groups.SelectMany(SlotsOf)];
+        int[] slots = [.. groups.SelectMany(group => SlotsOf(group))];
         return slots.Distinct().Count() == slots.Length && groups.TrueForAll(group => group.Topology is not { } topology
             || (topology.AssignedSlotCount <= slots.Length
                 && topology.Own.Ranges.All(range => range.Role == SlotRole.Stable)));
@@ -184,30 +215,70 @@ internal sealed class ClusterReplay(
 
     private List<ReplayedGroup> ReplayCluster(string first)
     {
-        List<ReplayedGroup> groups = ReplayMembers(first, target);
+        List<ReplayedGroup> groups = ReplayMembers(first);
         long common = groups.Min(group => group.Time);
-        if (target.IsLatest && !AgreeOnSlots(groups) && groups.Exists(group => group.Time > common))
-        {
-            output($"warning: slots moved near the end of the logs, so all groups go to {LogPoint.Format(common)}");
-            int count = groups.Count;
-            groups = ReplayMembers(first, RecoveryTarget.Until(common));
-            if (groups.Count != count)
-            {
-                throw new IOException("groups were being added, removed or restored at the end of the logs: "
-                    + $"choose a time up to {LogPoint.Format(common)}, or another cluster with --cluster");
-            }
-        }
+        if (AgreeOnSlots(groups))
+            return groups;
 
-        return AgreeOnSlots(groups) ? groups : throw new IOException(
+        return (target.IsLatest ? CutMigration(groups, common) : null) ?? throw new IOException(
             $"slots were migrating between groups at {LogPoint.Format(common)}: choose a time before or after that, "
             + "or restore a backup, without --until");
     }
 
-    /// <summary>Replays a group, and then the other groups that the replayed states list.</summary>
-    private List<ReplayedGroup> ReplayMembers(string first, RecoveryTarget moment)
+    /// <summary>
+    /// Finds the latest states from which the restore can complete a migration; null if there are none. A source
+    /// deletes a key after the target has imported it, so it must not be ahead of the target. It may be behind: the key
+    /// is then in both groups, and migrates again.
+    /// </summary>
+    /// <param name="ends">The groups at the ends of their logs.</param>
+    /// <param name="common">The earliest of these ends.</param>
+    private List<ReplayedGroup>? CutMigration(List<ReplayedGroup> ends, long common)
     {
-        List<ReplayedGroup> groups = [replay(first, moment)];
-        RecoveryTarget same = moment.IsIndex ? RecoveryTarget.Until(groups[0].Time) : moment;
+        List<ReplayedGroup> groups = ends.ConvertAll(group => StopMigrating(group, common));
+        if (groups.Max(group => group.Topology?.Groups.Count ?? 1) < groups.Count)
+        {
+            throw new IOException("groups were being added, removed or restored at the end of the logs: "
+                + $"choose a time up to {LogPoint.Format(common)}, or another cluster with --cluster");
+        }
+
+        if (!AgreeOnSlots(groups))
+        {
+            // Without an importing group, the target has completed a batch, and the source has not heard of it.
+            bool hasImporter = groups.Exists(group => SlotsOf(group, SlotRole.Importing).Length > 0);
+            Dictionary<string, ReplayedGroup> sources = groups
+                .Where(group => hasImporter ? SlotsOf(group, SlotRole.Importing).Length == 0
+                    : SlotsOf(group, SlotRole.Migrating).Length > 0)
+                .ToDictionary(group => group.GroupId, group => StopMigrating(group, common - ClockTolerance));
+            HashSet<int> slots = [.. sources.Values.SelectMany(group => SlotsOf(group))];
+            groups = groups.ConvertAll(group => sources.GetValueOrDefault(group.GroupId) ?? ImportAgain(group, slots));
+        }
+
+        if (!OwnAllSlots(groups))
+            return null;
+
+        foreach (ReplayedGroup group in groups.Where((group, number) => group.Time < ends[number].Time))
+        {
+            output($"warning: slots moved near the end of the logs, so group {BackupName.ShortId(group.GroupId)} "
+                + $"goes only to {LogPoint.Format(group.Time)}");
+        }
+
+        return groups;
+    }
+
+    /// <summary>A group's state before its first entry after this time that may have moved a key or a slot.</summary>
+    private ReplayedGroup StopMigrating(ReplayedGroup group, long time)
+    {
+        string id = BackupName.ShortId(group.GroupId);
+        long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(
+            entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Shards, ..] }).Index;
+        return index == 0 ? group : replay(id, RecoveryTarget.Before(index));
+    }
+
+    /// <summary>Replays a group, and then the other groups that the replayed states list.</summary>
+    private List<ReplayedGroup> ReplayMembers(string first)
+    {
+        List<ReplayedGroup> groups = [replay(first, target)];
+        RecoveryTarget same = target.IsIndex ? RecoveryTarget.Until(groups[0].Time) : target;
         HashSet<string> seen = [first];
         for (int i = 0; i < groups.Count; i++)
         {

@@ -11,6 +11,10 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="Topology">The groups that shared the slots; null if this group was alone.</param>
 internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITopology? Topology)
 {
+    /// <summary>The slots with which the group is restored.</summary>
+    public IReadOnlyList<SlotRange> Ranges { get; init; } =
+        Topology?.Own.Ranges ?? [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)];
+
     /// <summary>Reads whether the group has keys, and which groups its data was restored from.</summary>
     public (bool HasKeys, string[] Origins) ReadSummary()
     {

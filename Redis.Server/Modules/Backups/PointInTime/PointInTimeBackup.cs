@@ -52,8 +52,12 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         // With a node's directory as the source, the target may lie in the future.
         DateTimeOffset time = DateTimeOffset.FromUnixTimeMilliseconds(
             Math.Min(groups.Max(group => group.Time), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
-        BackupContents contents = new(time, [.. groups.Select(group => new BackedUpGroup(
-            group.GroupId, SlotText.Format(ClusterReplay.SlotsOf(group)), new FileInfo(group.Path).Length))]);
+        SlotPlan plan = ClusterReplay.PlanOf(groups);
+        BackupContents contents = new(time, [.. groups.Select((group, number) => new BackedUpGroup(
+            group.GroupId, SlotText.Format(plan.SlotsOf(number)), new FileInfo(group.Path).Length)
+        {
+            Arriving = SlotText.Format(plan.ArrivingAt(number)),
+        })]);
         string name = BackupName.Create(time, groups[0].GroupId);
         List<Stream> files = [];
         try
