@@ -19,7 +19,7 @@ public sealed class ReplicaFiles : IDisposable
     private static readonly string[] FixedNames =
     [
         MetadataFile.FileName, MetadataFile.FileName + ".tmp", ResultJournal.FileName, ResultJournal.FileName + ".tmp",
-        StateDigests.MarkerFileName, StateConfirmation.FileName, WitnessName,
+        StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalRecord.FileName, WitnessName,
     ];
 
     private readonly DataDirectory _directory;

@@ -13,7 +13,8 @@ namespace Raft.Storage;
 /// </remarks>
 internal sealed class RefusalRecord
 {
-    private const string FileName = "raft.refusals";
+    public const string FileName = "raft.refusals";
+
     private const int HeaderSize = sizeof(uint) + (2 * sizeof(long));
     private const int MinPruneCount = 1024;
 
