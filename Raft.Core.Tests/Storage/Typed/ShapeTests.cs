@@ -49,6 +49,7 @@ public sealed class ShapeTests(bool isGenerated, bool isNative)
     }
 
     [TestCase(TypeArgs = [typeof(PrivateCounter)])]
+    [TestCase(TypeArgs = [typeof(DataBesideIgnored)])]
     [TestCase(TypeArgs = [typeof(Encapsulated)])]
     [TestCase(TypeArgs = [typeof(WrappedList)])]
     [TestCase(TypeArgs = [typeof(RenamedParameter)])]
@@ -93,6 +94,7 @@ public sealed class ShapeTests(bool isGenerated, bool isNative)
     [TestCase("Items.*by a key", TypeArgs = [typeof(Aliased)])]
     [TestCase("Items.*initializer", TypeArgs = [typeof(InnerComparer)])]
     [TestCase("_waiting.*public property", TypeArgs = [typeof(PrivateObjects)])]
+    [TestCase("_waiting.*by a key", TypeArgs = [typeof(ChosenObjects)])]
     [TestCase("Items.Owner.*in a class", TypeArgs = [typeof(ListWithProperty)])]
     [TestCase("Items.*surrogate", TypeArgs = [typeof(SplitSurrogate)])]
     public async Task AValueThatWouldChange_FailsTheSnapshotAndTheTestCluster<T>(string memberAndCure)

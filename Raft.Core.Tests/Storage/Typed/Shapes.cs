@@ -230,6 +230,16 @@ internal static partial class Shapes
         public string Show() => Join(Items);
     }
 
+    internal sealed class DataBesideIgnored : IShape
+    {
+        private readonly List<int> _items = [];
+        private int? _first;
+        [JsonIgnore]
+        public int Latest { get; set; }
+        public void Add(int number) => _items.Add(_first ??= Latest = number);
+        public string Show() => $"{_first} {Join(_items)}";
+    }
+
     internal sealed class Encapsulated : IShape
     {
         private readonly Dictionary<string, Account> _accounts = new(StringComparer.OrdinalIgnoreCase);
@@ -330,6 +340,20 @@ internal static partial class Shapes
         public string Show() => Join(_waiting);
     }
 
+    internal sealed class ChosenObjects : IShape
+    {
+        private readonly Queue<Account> _waiting = [];
+        public List<Account> Items { get; set; } = [new()];
+        public void Add(int number) => _waiting.Enqueue(Items[0]);
+        public string Show() => Join(_waiting);
+    }
+
+    internal sealed class Tree
+    {
+        private readonly List<Tree> _children = [];
+        public void Grow() => _children.Add(new Tree());
+    }
+
     internal sealed class ListWithProperty : IShape
     {
         public Cart Items { get; set; } = [];
@@ -402,6 +426,7 @@ internal static partial class Shapes
     [JsonSerializable(typeof(RebuiltIndex))]
     [JsonSerializable(typeof(IgnoredCache))]
     [JsonSerializable(typeof(PrivateCounter))]
+    [JsonSerializable(typeof(DataBesideIgnored))]
     [JsonSerializable(typeof(Encapsulated))]
     [JsonSerializable(typeof(WrappedList))]
     [JsonSerializable(typeof(RenamedParameter))]
@@ -416,6 +441,7 @@ internal static partial class Shapes
     [JsonSerializable(typeof(Aliased))]
     [JsonSerializable(typeof(InnerComparer))]
     [JsonSerializable(typeof(PrivateObjects))]
+    [JsonSerializable(typeof(ChosenObjects))]
     [JsonSerializable(typeof(ListWithProperty))]
     [JsonSerializable(typeof(SplitSurrogate))]
     internal sealed partial class Generated : JsonSerializerContext;

@@ -45,6 +45,13 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     /// <summary>Why a member's type cannot be read back, with the cure; null if it can.</summary>
     public string? FaultOf(MemberShape member) => FindFault(member.Type, static part => part.Kind == MemberKind.Stored);
 
+    /// <summary>
+    /// Whether a <see cref="MemberKind.Index"/> may be rebuilt on demand, given its value after a restore. One that
+    /// starts empty, such as a queue of pending jobs, usually stays empty even if each object is stored elsewhere.
+    /// </summary>
+    public static bool MayBeRebuilt(MemberShape index, object? restored) =>
+        restored is null ? index.IsAssignable : IsNamed(index, "cache", "memo", "scratch");
+
     private static bool IsFrozen(TypeShape shape) => shape.Type.IsScalar() || (shape.IsCollection
         ? shape.Type.IsIn("System.Collections.Immutable")
         : shape.Json?.Kind == JsonTypeInfoKind.Object && !shape.Type.IsAbstract && !shape.HasIgnoredMember
@@ -58,6 +65,13 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
     private static bool IsValidityFlag(MemberShape member) => member.Type == typeof(bool)
         && IsNamed(member, "dirty", "stale", "fresh", "valid", "buil", "cache", "index", "computed", "loaded");
+
+    private static bool IsNullableData(MemberShape member) =>
+        (!member.Type.IsValueType || member.Type.Is(typeof(Nullable<>)))
+        && !IsNamed(member, "buil", "cache", "index", "computed", "version");
+
+    private static bool IsQueue(MemberShape member) =>
+        member.Type.Name.Split('`')[0] is "Queue" or "Stack" or "ConcurrentQueue" or "ConcurrentStack";
 
     private static bool HasConstructor(JsonTypeInfo json) => json.CreateObject is not null
         || (json.ConstructorAttributeProvider is ConstructorInfo constructor
@@ -287,15 +301,20 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
         // Beside a cache that is not stored, other private fields may say whether that cache is valid. They must start
         // afresh with it. So none is stored, and all but the obvious flags have to come out the same.
-        bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || outline.HasIgnoredMember;
-        if (hasCache || members.Exists(member => member.IsPrivate && member.Type != typeof(object)
-            && member.Kind != MemberKind.Added && !member.Type.IsScalar()))
+        bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(member => member.IsPrivate
+            && member.Type != typeof(object) && member.Kind != MemberKind.Added && !member.Type.IsScalar());
+        if (hasCache || outline.HasIgnoredMember)
         {
-            if (members.RemoveAll(IsValidityFlag) > 0)
-                members.RemoveAll(member => member.Kind == MemberKind.Index); // it may be stale
+            bool hasFlag = members.RemoveAll(IsValidityFlag) > 0;
+            if (hasFlag)
+                members.RemoveAll(member => member.Kind == MemberKind.Index && !IsQueue(member)); // it may be stale
 
-            members = members.ConvertAll(
-                member => member.Kind == MemberKind.Added ? member with { Kind = MemberKind.Unstored } : member);
+            // The loss of a field that starts as null would go unnoticed. If the program marks its caches, and has no
+            // flag, such a field is therefore stored.
+            bool storesNullable = !hasCache && !hasFlag
+                && !outline.OmittedFields.Any(field => field.FieldType == typeof(bool));
+            members = members.ConvertAll(member => member.Kind == MemberKind.Added
+                && !(storesNullable && IsNullableData(member)) ? member with { Kind = MemberKind.Unstored } : member);
         }
 
         // Fields come first, because getters may depend on them.

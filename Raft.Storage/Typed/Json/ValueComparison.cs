@@ -38,6 +38,9 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
     private const string Lost = " is not restored. Make it a public property with a setter, or mark it [JsonIgnore] if "
         + "it is a cache.";
 
+    private const string LostReferences = " is not restored, because the state also holds its objects elsewhere. Refer "
+        + "to them by a key, or mark it [JsonIgnore] if it is a cache.";
+
     // Below this depth every object is remembered, so that a cycle ends.
     private const int CycleDepth = 8;
 
@@ -56,9 +59,13 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
         for (int i = 0; i < _indexes?.Count; i++)
         {
             (MemberShape member, object owner, object restored) = _indexes[i];
-            object? index = member.Get(owner);
-            if (!IsStoredElsewhere(index) && Compare(index, member.Get(restored), member.Type) is not null)
-                return $"{owner.GetType().DisplayName()}.{member.Name}{Lost}";
+            (object? index, object? rebuilt) = (member.Get(owner), member.Get(restored));
+            bool isShared = IsStoredElsewhere(index);
+            if (!(isShared && TypeShapes.MayBeRebuilt(member, rebuilt))
+                && Compare(index, rebuilt, member.Type) is not null)
+            {
+                return $"{owner.GetType().DisplayName()}.{member.Name}{(isShared ? LostReferences : Lost)}";
+            }
         }
 
         return null;
@@ -167,9 +174,11 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
     {
         foreach (MemberShape member in shape.Members)
         {
-            if (member.Kind == MemberKind.Index && aspects.HasFlag(ValueAspects.Identity))
+            bool isIndex = member.Kind == MemberKind.Index
+                && (aspects.HasFlag(ValueAspects.Identity) || TypeShapes.MayBeRebuilt(member, member.Get(copy)));
+            if (isIndex && aspects.HasFlag(ValueAspects.Identity))
                 (_indexes ??= []).Add((member, value, copy));
-            else if (member.Kind != MemberKind.Index && CompareMember(value, copy, shape, member) is { } difference)
+            else if (!isIndex && CompareMember(value, copy, shape, member) is { } difference)
                 return $".{member.Name}{difference}";
         }
 
