@@ -207,6 +207,10 @@ internal sealed class OutstandingProposals<T>
         return mayBeCovered;
     }
 
+    /// <summary>The waiters of the proposals that were sent with a sequence number up to the given one.</summary>
+    public IEnumerable<T> SentThrough(long sequence) => _sent.Concat(_waiting)
+        .Where(proposal => proposal.Sequence > 0 && proposal.Sequence <= sequence).Select(proposal => proposal.Waiter);
+
     /// <summary>Whether an entry is from a later term than the leader to which the proposals were sent.</summary>
     public bool AreSupersededBy(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;
 

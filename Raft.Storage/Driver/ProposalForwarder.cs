@@ -85,6 +85,9 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public Func<TWaiter, bool>? TryRepeat { get; set; }
 
+    /// <summary>Called on the apply loop for a proposal whose outcome an installed snapshot hides.</summary>
+    public Action<TWaiter>? OnCovered { get; set; }
+
     /// <summary>Starts a new session.</summary>
     public void Begin(int nodeId) => Session = ProposalHeader.NewSession(nodeId);
 
@@ -210,6 +213,9 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public void FailCoveredBySnapshot(EntryId last, long applied)
     {
+        foreach (TWaiter covered in _proposals.SentThrough(applied))
+            OnCovered?.Invoke(covered);
+
         // Proposals that went to an earlier leader will all be resent, so the idempotent ones can keep their place.
         if (TryRepeat is { } tryRepeat && _proposals.AreSupersededBy(last))
         {

@@ -115,6 +115,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             _loop.Snapshots, _logger, digests);
         _member.NeedsTypedVersion = _stateMachine is INodeBound<TResult> bound ? bound.NeedsUpgrade : null;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
+        _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
         _membership = new NodeMembership(
             options, _member, _network, EnterCluster,

@@ -74,7 +74,8 @@ internal abstract class Request : IThreadPoolWorkItem
     public byte[] Entry { get; set; } = [];
 
     /// <summary>
-    /// Whether the entry has an idempotency token, which makes a retry after an unknown outcome safe.
+    /// Whether the entry has an idempotency token, which makes a retry after an unknown outcome safe. The apply loop
+    /// clears it if a retry would break the order of the calls.
     /// </summary>
     public bool HasToken { get; set; }
 

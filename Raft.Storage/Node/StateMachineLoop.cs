@@ -100,6 +100,16 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>
         Signal();
     }
 
+    /// <summary>
+    /// Handles a proposal that an installed snapshot covers. Without a stored result it was refused, and another
+    /// attempt could apply it after later calls.
+    /// </summary>
+    public void OnCovered(Request proposal)
+    {
+        if (TokenEntry.TryRead(proposal.Entry, out Guid token, out _) && !_results.Contains(token))
+            proposal.HasToken = false;
+    }
+
     protected override WorkResult Execute(in StateMachineWork work, bool isInline)
     {
         if (_isStopped)

@@ -49,6 +49,8 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
         _order.Enqueue((token, now + RetentionMilliseconds));
     }
 
+    public bool Contains(Guid token) => _results.ContainsKey(token);
+
     public bool HasResults => _order.Count > 0;
 
     /// <summary>

@@ -220,6 +220,21 @@ internal sealed class ForwardingRecoveryTests
     }
 
     [Test]
+    public void The_host_decides_whether_a_write_in_a_snapshot_is_repeated([Values(2, 9)] int snapshotTerm)
+    {
+        List<string> covered = [];
+        _node.Driver.Forwarding.OnCovered = covered.Add;
+        _node.Driver.Forwarding.TryRepeat = write => !covered.Contains(write);
+        _node.Follow(2);
+        _node.Propose("a");
+        _node.Propose("b");
+        _node.Driver.Steps.Step(
+            _ => _node.Driver.Forwarding.FailCoveredBySnapshot(new EntryId(snapshotTerm, 1), 1));
+        Assert.That(covered, Is.EqualTo(new[] { "a" }));
+        Assert.That(_node.Outcomes, Is.EqualTo(new[] { "a lost: Unknown" }));
+    }
+
+    [Test]
     public void The_table_of_applied_proposals_is_bounded_and_keeps_the_recent_sessions()
     {
         AppliedProposals proposals = new();

@@ -50,6 +50,17 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
+    public async Task AValueWithPrivateChildren_IsRefused()
+    {
+        RaftDictionary<Tree> map = new();
+        await using RaftNode<long> node = await StartUpgradedAsync(map);
+        Tree tree = new();
+        await map.SetAsync("k", tree);
+        tree.Grow();
+        Assert.That(() => map.SetAsync("k", tree), Refused("Tree._children"));
+    }
+
+    [Test]
     public async Task ACommandThatWouldChange_IsRefusedAlsoForATimer()
     {
         TypedMachine<int, Figure, int> machine = new(0, (self, _) => self.Schedule(new Circle(1)));
@@ -124,6 +135,18 @@ public sealed class TypedSafetyTests
         Assert.That(await machine.ProposeAsync(0, token), Is.EqualTo(new Circle(1)));
         Assert.That(() => machine.ProposeAsync(0, token), Refused("was applied earlier"));
         Assert.That(await machine.ProposeAsync(0), Is.EqualTo(new Circle(2)));
+    }
+
+    [Test]
+    public async Task AProposalInASnapshot_IsRepeatedOnlyForItsStoredResult([Values(1, 11)] int amount)
+    {
+        Counter counter = Limited(10);
+        await using RaftNode<int> node = await StartAsync(counter);
+        Guid token = Guid.NewGuid();
+        await Task.WhenAny(counter.ProposeAsync(amount, token));
+        Request<int> hidden = new() { Entry = TokenEntry.Wrap(token, []), HasToken = true };
+        node.Member.Replica.Driver.Forwarding.OnCovered!(hidden);
+        Assert.That(hidden.TryRepeat(), Is.EqualTo(amount == 1));
     }
 
     [Test]
