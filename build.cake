@@ -384,13 +384,13 @@ void MakeRelease(IEnumerable<string> names)
 }
 
 // Unpacks the release as a user would.
-void Unpack(string directory)
+void Unpack(string directory, string platform = "linux-x64")
 {
-    MakeRelease(["linux-x64"]);
+    MakeRelease([platform]);
     var release = artifacts + Directory("release");
     Call(release, "sha256sum", "--check --ignore-missing SHA256SUMS");
     EnsureDirectoryExists(directory);
-    Call(release, "tar", $"xzf {GetFiles($"{release}/*-linux-x64.tar.gz").Single().GetFilename()} --strip-components=1 -C {directory}");
+    Call(release, "tar", $"xzf {GetFiles($"{release}/*-{platform}.tar.gz").Single().GetFilename()} --strip-components=1 -C {directory}");
 }
 
 Task("Publish")
@@ -452,6 +452,31 @@ Task("Wine")
         EnvironmentVariables = new Dictionary<string, string>
         {
             ["REDIS_RAFT_WINDOWS_SERVER"] = output.CombineWithFilePath("server/Redis.Server.exe").FullPath,
+        },
+    });
+});
+
+Task("Arm64")
+    .Description("Makes the archive for linux-arm64 and runs its program under qemu beside two nodes of this build; --qemu=PROGRAM, --sysroot=DIRECTORY with the arm64 libraries.")
+    .IsDependentOn("Build")
+    .Does(() =>
+{
+    var qemu = Argument("qemu", Context.Tools.Resolve("qemu-aarch64")?.FullPath)
+        ?? throw new CakeException("qemu-aarch64 is not installed: see docs/development.md.");
+    var directory = MakeAbsolute(artifacts + Directory("arm64"));
+    CleanDirectory(directory);
+    Unpack(directory.FullPath, "linux-arm64");
+    DotNetTest("Redis.Server.Tests/Redis.Server.Tests.csproj", new DotNetTestSettings
+    {
+        Configuration = configuration,
+        NoBuild = true,
+        Filter = "FullyQualifiedName~Arm64Tests",
+        EnvironmentVariables = new Dictionary<string, string>
+        {
+            ["REDIS_RAFT_ARM64_SERVER"] = directory.CombineWithFilePath("redis-raft-server").FullPath,
+            ["REDIS_RAFT_QEMU"] = qemu.Contains('/') ? MakeAbsolute(File(qemu)).FullPath : qemu,
+            ["QEMU_LD_PREFIX"] = MakeAbsolute(Directory(Argument("sysroot", "/"))).FullPath,
+            ["TEST_PATIENCE"] = "300",
         },
     });
 });

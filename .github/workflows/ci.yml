@@ -103,6 +103,73 @@ jobs:
         env:
           REDIS_RAFT_SERVER: ${{ github.workspace }}/downloaded/program/${{ matrix.program }}
 
+  # Both images, compose.yml, and the chart in a Kubernetes of one machine.
+  containers:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    defaults:
+      run: {shell: bash}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with: {name: release, path: downloaded}
+      - name: Build the images
+        run: |
+          mkdir image
+          tar xzf downloaded/redis-raft-server-*-linux-x64.tar.gz --strip-components=1 -C image
+          cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh image
+          docker build -f docs/deploy/Dockerfile -t redis-on-raft -t redis-on-raft:ci image
+          docker build -f docs/deploy/Dockerfile --target standalone -t redis-on-raft:standalone image
+      - name: In place of Redis
+        run: |
+          docker run -d --name single -v "$RUNNER_TEMP/data:/data" redis-on-raft:standalone sh -c 'redis-server --appendonly yes'
+          timeout 60 sh -c 'until docker exec single redis-cli PING; do sleep 1; done'
+          test "$(docker exec single redis-cli INCR count)" = 1
+      - name: Compose
+        env: {COMPOSE_FILE: docs/deploy/compose.yml}
+        run: |
+          docker compose up -d
+          for node in 1 2 3; do
+            timeout 60 sh -c "until docker compose exec -T node$node health-check.sh ready; do sleep 1; done"
+            test "$(docker compose exec -T "node$node" redis-cli -p $((6378 + node)) INCR count)" = "$node"
+          done
+          docker compose down --volumes
+      - name: The chart, and a rollout that adds a password
+        run: |
+          kind create cluster --wait 5m
+          kind load docker-image redis-on-raft:ci
+          helm install redis-raft docs/deploy/helm --set image.tag=ci,antiAffinity=false
+          kubectl rollout status statefulset redis-raft --timeout 5m
+          test "$(kubectl exec redis-raft-0 -- redis-cli -h redis-raft-clients INCR count)" = 1
+          kubectl create secret generic login --from-literal=password=for-this-job
+          helm upgrade redis-raft docs/deploy/helm --reuse-values --set passwordSecret=login
+          kubectl rollout status statefulset redis-raft --timeout 5m
+          test "$(kubectl exec redis-raft-1 -- redis-cli -h redis-raft-clients INCR count)" = 2
+      - if: failure()
+        run: |
+          docker logs single || true
+          docker compose -f docs/deploy/compose.yml logs || true
+          kubectl describe pods
+          kubectl logs -l app=redis-raft --prefix --tail 100
+
+  # Nodes for arm64 and x64 in one cluster. Debian 13 has qemu 10.
+  arm64:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    container: debian:13
+    timeout-minutes: 40
+    steps:
+      - run: |
+          dpkg --add-architecture arm64
+          apt-get update
+          apt-get install -y --no-install-recommends ca-certificates curl git libicu76 qemu-user libstdc++6:arm64 libssl3t64:arm64
+      - uses: actions/checkout@v5
+      - uses: actions/setup-dotnet@v5
+        with: {global-json-file: global.json}
+      - run: dotnet tool restore
+      - run: dotnet cake --target=Arm64
+
   release:
     if: startsWith(github.ref, 'refs/tags/v')
     needs: [gate, test, packages, publish, start]

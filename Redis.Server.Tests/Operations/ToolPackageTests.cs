@@ -34,16 +34,18 @@ public sealed class ToolPackageTests
 
     private static async Task InstallAndServeAsync(DotNetCli cli)
     {
+        // The configured feed does not exist, so the commands fail if they consult any source but the given one.
         await File.WriteAllTextAsync(cli["NuGet.config"],
-            """<configuration><packageSources><clear /><add key="built" value="packages" /></packageSources></configuration>""");
-        await cli.RunAsync(".", "dotnet", "tool", "install", "redis-raft-server", "--tool-path", "tools");
+            """<configuration><packageSources><clear /><add key="other" value="missing" /></packageSources></configuration>""");
+        await cli.RunAsync(".", "dotnet", "tool", "install", "redis-raft-server", "--tool-path", "tools",
+            "--source", "packages");
         Assert.That(await cli.RunAsync(".", cli["tools", "redis-raft-server"], "--version"),
             Does.StartWith("Redis on Raft"));
 
         // "dnx" is "dotnet tool exec".
         int port = FreePorts.Next(1);
-        using Process cluster = cli.Start(".", "dotnet", "tool", "exec", "redis-raft-server", "--yes", "--",
-            "local-cluster", "--nodes", "1", "--port", $"{port}");
+        using Process cluster = cli.Start(".", "dotnet", "tool", "exec", "--source", "packages", "redis-raft-server",
+            "--yes", "--", "local-cluster", "--nodes", "1", "--port", $"{port}");
         try
         {
             await Eventually.TrueAsync("the reply of a script", () => RunsScriptAsync(port));
