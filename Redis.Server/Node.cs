@@ -92,6 +92,8 @@ internal sealed class Node : INode
         _cleanStop = new CleanStop(_host, _listener, services.Drain, context.Scripts.Monitor, options.Raft, _logger);
         _host.Ticked += services.SlotIndexer.Tick;
         _host.Ticked += InvalidationRelay.Of(services).OnTick;
+        if (options.Raft.FormsAlone)
+            _host.Ticked += _host.Startup.WarnIfNotAlone;
         _clientMaintenance = new ClientMaintenance(
             services.Clients, services.SubscriptionBarrier, services.Role, services.Sampler.Sample, options,
             services.Logger);
@@ -197,19 +199,25 @@ internal sealed class Node : INode
             (_, _) => throw new IOException("this node is isolated"), loggers), state.Context);
     }
 
-    public Task StartAsync()
+    public async Task StartAsync()
     {
-        _host.Open();
+        _host.Open(_options.Raft.FormsAlone);
         _host.Membership.Prepare();
         // Creating this object caps maxclients by the limit of open files.
         _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
+        if (_options.Raft.FormsAlone)
+        {
+            // Applications start as soon as the port opens, when a Redis is ready unless it has much data to load.
+            await Task.WhenAny(Loaded, _host.Ended, Platform.Delay(_options.Raft.ProxyResponseTimeout))
+                .ConfigureAwait(false);
+        }
+
         _listener.Start();
         _host.Membership.Start();
         _access.Start();
         _certificates.Start();
         _clientMaintenance.Start();
         Array.ForEach(_modules, module => module.Start());
-        return Task.CompletedTask;
     }
 
     public async Task StopAsync()

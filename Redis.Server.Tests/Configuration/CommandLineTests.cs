@@ -223,11 +223,8 @@ internal sealed class CommandLineTests
         Assert.That(refusal.Report, Does.Contain(report).And.Not.Contain("secret"));
     }
 
-    [TestCase("--appendonly yes", "must be no: the Raft log takes the place of the append-only file")]
     [TestCase("--cluster-enabled yes", "must be no: Redis Cluster and a Raft cluster exclude each other")]
-    [TestCase("--maxmemory-policy allkeys-lru", "must be noeviction: nodes of a Raft cluster evict nothing")]
     [TestCase("--maxmemory-policy foo", "argument(s) must be one of the following: volatile-lru")]
-    [TestCase("--save 3600 1", "must be \"\": the Raft log decides when a snapshot is due")]
     [TestCase("--save abc", "Invalid save parameters")]
     [TestCase("--replicaof localhost 6379", "must be \"\": nodes join with RAFT.CLUSTER JOIN")]
     public void OptionsUnsupportedInACluster_AreRefusedByName(string arguments, string reason)
@@ -240,20 +237,30 @@ internal sealed class CommandLineTests
     [Test]
     public void OptionsUnsupportedInACluster_MayBeOverridden()
     {
-        string file = Write("redis.conf", "save 900 1\nsave 300 10\nappendonly yes\nreplicaof localhost 6379\n");
-        string[] others = [file, "--appendonly", "no", "--replicaof", "NO", "one"];
-        OptionTable taken = Parse([.. others, "--save", ""]).Table;
-        Assert.That(taken.Get(["save", "appendonly", "replicaof"]).Select(option => option.Value),
-            Is.EquivalentTo(new[] { "", "no", "" }));
-        Assert.That(Refusal(others), Does.Contain($"Reading {file}, at line 2\n>>> 'save 300 10'\nmust be \"\""));
-        Assert.That(() => Parse(Write("redis.conf", "save 900 1\nsave \"\"\n")), Throws.Nothing);
+        string file = Write("redis.conf", "port 7000\ncluster-enabled yes\nreplicaof localhost 6379\n");
+        string[] others = [file, "--replicaof", "NO", "one"];
+        OptionTable taken = Parse([.. others, "--cluster-enabled", "no"]).Table;
+        Assert.That(taken.Get(["cluster-enabled", "replicaof"]).Select(option => option.Value),
+            Is.EquivalentTo(new[] { "no", "" }));
+        Assert.That(Refusal(others), Does.Contain($"Reading {file}, at line 2\n>>> 'cluster-enabled yes'\nmust be no"));
     }
+
+    [TestCase("", "appendonly", "yes")]
+    [TestCase("appendonly yes", "appendonly", "yes")]
+    [TestCase("", "appendfsync", "always")]
+    [TestCase("raft.log-fsync no", "appendfsync", "no")]
+    [TestCase("appendfsync everysec", "appendfsync", "everysec")]
+    [TestCase("save 900 1\nsave \"300 10\"", "save", "900 1 300 10")]
+    [TestCase("save 900 1\nsave \"\"", "save", "")]
+    [TestCase("maxmemory 0\nmaxmemory-policy volatile-lru", "maxmemory-policy", "volatile-lru")]
+    public void OptionsForKeepingData_AreAcceptedAndReported(string lines, string name, string value) =>
+        Assert.That(Parse(Write("redis.conf", lines)).Table.Find(name)!.Text, Is.EqualTo(value));
 
     [Test]
     public void AllErrors_AreReportedTogether()
     {
         string report = Refusal(Write("redis.conf",
-            "maxmemroy 1gb\nport 7000\ntimeout x\nappendonly yes\n"));
+            "maxmemroy 1gb\nport 7000\ntimeout x\ncluster-enabled yes\n"));
         Assert.That(report, Does.Contain("line 1\n>>> 'maxmemroy (hidden)'").And.Contain("Did you mean maxmemory?")
             .And.Contain("line 3\n").And.Contain("line 4\n"));
     }
@@ -283,6 +290,9 @@ internal sealed class CommandLineTests
     [TestCase("raft.election-timeout 100", "raft.election-timeout (100) has to be longer than raft.request-timeout (200)")]
     [TestCase("tls-port 6379", "port and tls-port cannot both be 6379")]
     [TestCase("dbfilename a.db\nraft.log-filename a.db", "raft.log-filename and dbfilename name the same file")]
+    [TestCase("maxmemory 1gb\nmaxmemory-policy allkeys-lru", "with maxmemory, maxmemory-policy must be noeviction")]
+    [TestCase("raft.standalone yes\nraft.sharding yes", "raft.standalone is for a single group")]
+    [TestCase("raft.standalone member\nraft.follower-proxy no", "raft.standalone needs raft.follower-proxy yes")]
     [TestCase("tls-cluster yes", "tls-cluster needs a tls-port")]
     public void ConflictingValues_AreRefusedWithBothNames(string lines, string reason) =>
         Assert.That(Refusal(Write("redis.conf", lines)), Does.Contain($">>> '{lines.Split('\n')[^1]}'\n{reason}"));

@@ -66,10 +66,27 @@ internal sealed class OptionTableTests
     [TestCase("databases", "3",
         "ERR CONFIG SET failed (possibly related to argument 'databases') - can't set immutable config")]
     [TestCase("dir", "/tmp", "ERR CONFIG SET failed (possibly related to argument 'dir') - can't set protected config")]
-    [TestCase("save", "3600 1",
-        "ERR CONFIG SET failed (possibly related to argument 'save') - must be \"\": the Raft log decides when a snapshot is due")]
+    [TestCase("save", "3600",
+        "ERR CONFIG SET failed (possibly related to argument 'save') - Invalid save parameters")]
     public void Set_RefusesWithRedisErrorTexts(string name, string value, string error) =>
         Assert.That(Set(name, value), Is.EqualTo(error));
+
+    [Test]
+    public void AnEvictionPolicy_IsAccepted_OnlyWithoutAConfiguredLimit()
+    {
+        HeapBudget.Apply(_options, 1 << 30);
+        Assert.That(Set("maxmemory-policy", "allkeys-lrm"), Is.Null);
+        Assert.That(Set("maxmemory", "1mb"), Does.Contain("evict nothing"));
+        Assert.That(Set("maxmemory", "1mb", "maxmemory-policy", "noeviction"), Is.Null);
+        Assert.That(Set("maxmemory-policy", "allkeys-lrm"), Does.Contain("evict nothing"));
+    }
+
+    [Test]
+    public void AppendFsync_FollowsTheLog()
+    {
+        Assert.That(Set("raft.log-fsync", "no"), Is.Null);
+        Assert.That(_options.Table.Find("appendfsync")!.Text, Is.EqualTo("no"));
+    }
 
     [Test]
     public void Set_RefusesTheSameNameTwice_ButAllowsItsAlias()

@@ -9,9 +9,9 @@ namespace Redis.Server.Tests.Configuration;
 [TestFixture]
 internal sealed partial class RealServersOptionTests
 {
-    // RealRedis sets them.
+    // RealRedis sets them, except the last two, whose defaults here describe the Raft log.
     private static readonly string[] Set =
-        ["port", "bind", "dir", "logfile", "repl-backlog-size", "repl-diskless-sync-delay"];
+        ["port", "bind", "dir", "logfile", "repl-backlog-size", "repl-diskless-sync-delay", "appendonly", "appendfsync"];
 
     // A probe of these would lock the test out.
     private static readonly string[] NotProbed = ["requirepass", "bind", "port", "tls-port", "rdma-bind"];
@@ -76,7 +76,6 @@ internal sealed partial class RealServersOptionTests
 
     [TestCase("tls-auth-clients-user", "CN", "give its user a password")]
     [TestCase("rdma-port", "6380", "over TCP")]
-    [TestCase("maxmemory-policy", "allkeys-lrm", "evict nothing")]
     public void OptionsThatCannotBeIgnored_AreRefusedWithAReason(string name, string value, string reason) =>
         Assert.That(new ServerOptions(ModuleList.All).Table.Set([(name, value)]), Does.Contain(reason));
 

@@ -236,6 +236,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
         Dictionary<string, string> theirs = Pairs(oracle.Run([new Request("CONFIG", "GET", "*")])[0]);
         Dictionary<string, string> ours = Pairs(await client.CallAsync("CONFIG", "GET", "*"));
         Assert.That(theirs.Keys, Is.SubsetOf(ours.Keys));
+        (theirs["appendonly"], theirs["appendfsync"]) = ("yes", "always"); // they describe the Raft log
         string[] own = ["port", "bind", "dir", "databases", "save", "logfile", "enable-debug-command", "raft.addr"];
         Assert.That(theirs.Where(pair => !own.Contains(pair.Key) && ours[pair.Key] != pair.Value)
             .Select(pair => $"{pair.Key} {pair.Value}, not {ours[pair.Key]}"), Is.Empty);

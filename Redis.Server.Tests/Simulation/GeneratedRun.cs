@@ -60,6 +60,7 @@ internal sealed class GeneratedRun : IDisposable
                 + "--raft.connection-timeout 600 --raft.response-timeout 400 --raft.reconnect-interval 30 "
                 + $"--raft.scrub-interval {(seed % 2 == 0 ? 100 : 2000)} "
                 + "--raft.digest-interval 20 --shutdown-timeout 2 "
+                + $"--raft.standalone {(seed % 5 == 0 ? "yes" : "no")} "
                 + $"--raft.log-max-file-size {(random.Next(2) == 0 ? "50kb" : "10mb")} "
                 + $"--raft.log-max-cache-size {(random.Next(2) == 0 ? "4kb" : "10mb")} "
                 + $"--raft.snapshot-req-max-size {(random.Next(2) == 0 ? "2kb" : "64kb")} "

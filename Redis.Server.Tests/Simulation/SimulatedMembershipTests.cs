@@ -33,6 +33,22 @@ public sealed class SimulatedMembershipTests
         Assert.That(cluster[1].Voters, Is.EqualTo(votersInTheEnd));
     }
 
+    [TestCase("--requirepass a", "--requirepass a --raft.cluster-password n")]
+    [TestCase("--requirepass a --raft.cluster-password m", "--requirepass a --raft.cluster-password n")]
+    [TestCase("--requirepass a --raft.cluster-password n", "--requirepass b --raft.cluster-password n")]
+    [TestCase("--raft.cluster-password n", "--requirepass a --raft.cluster-password n")]
+    public void ARollingRestart_AddsOrChangesOnePassword(string before, string after)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = before });
+        foreach (SimulatedNode node in cluster.Nodes)
+        {
+            node.Options = after;
+            node.Restart();
+            cluster.RunFor(5000);
+            Assert.That(cluster.Nodes.Select(one => one.Call("RAFT.HEALTH")), Has.All.EndsWith(" ready"));
+        }
+    }
+
     [Test]
     public void AMemberDoesNotShutDownAsRemoved()
     {

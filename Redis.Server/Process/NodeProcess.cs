@@ -201,6 +201,13 @@ internal sealed class NodeProcess(
 
         foreach (string name in options.UnknownModuleArguments)
             logger.LogWarning("The argument {Name} of loadmodule is no option and has no effect", name);
+        if (options.Persistence.Configured is { Count: > 0 } unneeded)
+        {
+            logger.LogInformation(
+                "Accepted without effect: {Options}. Every write is kept in the Raft log, and no key is evicted",
+                string.Join(", ", unneeded));
+        }
+
         if (options.HeapLimit > 0)
             LogMemoryLimit(logger);
         if (!options.Raft.LogFsync)

@@ -121,7 +121,8 @@ internal sealed class GroupOptions
 
         _isDueAsFollower = !_pending.IsEmpty || !IsAnnouncedAs(_self.NodeId);
         _isDueAsLeader = _isDueAsFollower || !IsAnnouncedAs(GroupOptionState.Leader);
-        foreach (Option option in Options)
+        // maxmemory comes last, because a former maxmemory-policy may exclude it.
+        foreach (Option option in Options.OrderBy(option => option.Name == "maxmemory"))
         {
             string before = option.FullText, value = ValueOf(option.Name) ?? option.DefaultText;
             if (value == before)

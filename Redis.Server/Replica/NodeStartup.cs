@@ -15,6 +15,7 @@ internal sealed class NodeStartup(
 {
     private readonly Completion _loaded = new();
     private BackgroundThread? _restoring;
+    private bool _hasWarnedOfMembers;
 
     /// <summary>Null before <see cref="Open"/>.</summary>
     public ReplicaFiles? Files => consensus.Replica.Files;
@@ -29,10 +30,19 @@ internal sealed class NodeStartup(
     /// Opens the data directory. If the directory belongs to a cluster member, recovery begins in the background:
     /// clients get LOADING meanwhile, and an error fails the node.
     /// </summary>
+    /// <param name="formsAlone">Whether a directory without a cluster gets a new one, of this node alone.</param>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
-    public void Open()
+    public void Open(bool formsAlone)
     {
         consensus.Replica.Open(new ReplicaFiles(options.Directory, options.Raft.LogFileName, options.DbFileName));
+        // A removed node stays out: its cluster lives on elsewhere.
+        if (formsAlone && !Files!.IsMember && Directory.GetDirectories(options.Directory, "removed-node-*").Length == 0)
+        {
+            // The recovery below completes this like an interrupted INIT, so clients never see NOCLUSTER.
+            Files.SaveIdentity(ReplicaFiles.NewClusterId(), Math.Max(options.Raft.Id, 1), isFounding: true);
+            logger.LogInformation("raft.standalone is yes: forming a new cluster of this node alone");
+        }
+
         if (Files!.IsMember)
         {
             admission.State = NodeState.Loading;
@@ -81,6 +91,17 @@ internal sealed class NodeStartup(
 
         EnterCluster(clusterId, nodeId, isFounding: false);
         admission.State = NodeState.Up;
+    }
+
+    /// <summary>On a node that would form a cluster alone, warns once that it has other members.</summary>
+    public void WarnIfNotAlone()
+    {
+        if (_hasWarnedOfMembers || consensus.Read(static (server, _) => server.Configuration.Members.Count, 0) < 2)
+            return;
+
+        _hasWarnedOfMembers = true;
+        logger.LogWarning("This cluster has several nodes. Give this one raft.bootstrap, or raft.standalone member: "
+            + "otherwise it forms a second, empty cluster if it loses its disk");
     }
 
     /// <summary>Cancels a recovery in progress. The files stay open.</summary>

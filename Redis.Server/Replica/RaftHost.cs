@@ -187,9 +187,9 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts Raft's tick timer.</summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
-    public void Open()
+    public void Open(bool formsAlone = false)
     {
-        Startup.Open();
+        Startup.Open(formsAlone);
         Replica.StartClock();
     }
 

@@ -112,6 +112,13 @@ internal static class ClusterMap
                 {
                     using RespClient client = access.Connect(host, port, ReplyTimeout);
                     RespReply reply = client.Call("CLUSTER", "NODES");
+                    if (reply is { IsError: true, Text: ReportedRole.NoClusterSupport })
+                    {
+                        // Unlike CLIENT SETNAME, HELLO needs no permission.
+                        client.Call("HELLO", "2", "SETNAME", ReportedRole.ToolName);
+                        reply = client.Call("CLUSTER", "NODES");
+                    }
+
                     if (reply.IsError)
                         throw new NodeRefusalException(address, reply.Text);
 

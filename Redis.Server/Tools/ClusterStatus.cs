@@ -52,19 +52,24 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             return false;
         MemberStatus[] others = [.. QueryPeers(seed).Where(member => member.IsVoting)];
         (bool canStop, string reason) = StopCheck.Decide(
-            seed.IsVoting, others.Length, others.Count(member => member.Info is not null), others.Count(IsReady));
+            seed.IsVoting, others.Length, others.Count(IsRunning), others.Count(IsReady));
         output.WriteLine($"{host}:{port} {(canStop ? "can be stopped" : "must not be stopped")}: {reason}");
         return canStop;
     }
 
+    /// <summary>While a new password is rolled out, the members that have it refuse this tool's login.</summary>
+    private static bool IsRunning(MemberStatus member) =>
+        member.Info is not null || LoginRefusal.IsLoginError(member.Failure);
+
     private bool IsReady(MemberStatus member)
     {
-        if (member.Info is null)
+        if (!IsRunning(member))
             return false;
         try
         {
             (string memberHost, int memberPort) = HostPort.Parse(member.Address);
-            using RespClient connection = access.Connect(memberHost, memberPort, ReplyTimeout);
+            NodeAccess anonymous = access with { Password = "" };
+            using RespClient connection = anonymous.Connect(memberHost, memberPort, ReplyTimeout);
             return connection.Call("RAFT.HEALTH").Text.EndsWith(" ready", StringComparison.Ordinal);
         }
         catch (IOException)

@@ -14,7 +14,7 @@ internal sealed class ProcessTests() : FreshCluster(0)
     [TestCase("--port", "nonsense", "port")]
     [TestCase("--raft.election-timeout", "-5", "raft.election-timeout")]
     [TestCase("--databases", "0", "databases")]
-    [TestCase("--appendonly", "yes", "appendonly")]
+    [TestCase("--cluster-enabled", "yes", "cluster-enabled")]
     public async Task ABadOption_IsNamed(string option, string value, string named)
     {
         using ServerProcess process = ServerProcess.Start(option, value);

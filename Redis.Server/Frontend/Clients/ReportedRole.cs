@@ -26,6 +26,11 @@ internal sealed class ReportedRole(ClientServices services)
     /// <summary>StackExchange.Redis subscribes to this channel, and queries all its nodes again on a message.</summary>
     public static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
 
+    /// <summary>The client name with which this server's tools get CLUSTER replies from a standalone node.</summary>
+    public const string ToolName = "redis-raft-server";
+
+    public const string NoClusterSupport = "ERR This instance has cluster support disabled";
+
     // A time long ago. It is halved so that subtracting it does not overflow.
     private const long Never = long.MinValue / 2;
 
@@ -38,6 +43,9 @@ internal sealed class ReportedRole(ClientServices services)
     // Whether a client was told "replica" while this node served no writes. Such an outage may begin and end between
     // two ticks, so OnTick would see no change. This flag makes OnTick disconnect the client anyway.
     private volatile bool _hasReportedOutage;
+
+    /// <summary>Whether this node appears as a Redis without cluster support (raft.standalone).</summary>
+    public bool IsStandalone => services.Options.Raft.IsStandalone && services.Topology is null;
 
     /// <summary>
     /// Whether this node accepts writes even as a follower, by forwarding them. This stays true during an election,
@@ -122,7 +130,7 @@ internal sealed class ReportedRole(ClientServices services)
     private bool IsMaster(ClientSession session, RoleQuery query) => !services.Host.IsFollower
         || (ServesWrites && !session.KnowsTopology && services.Options.Raft.FollowerRole switch
         {
-            FollowerRole.Auto => query == RoleQuery.Routing || session.IsStackExchange,
+            FollowerRole.Auto => query == RoleQuery.Routing || session.IsStackExchange || IsStandalone,
             var role => role == FollowerRole.Master,
         });
 }

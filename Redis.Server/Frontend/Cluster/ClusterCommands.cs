@@ -46,6 +46,9 @@ internal static class ClusterCommands
 
     private static void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        if (RefuseIfStandalone(client.Services, client.Session, reply))
+            return;
+
         client.IsAsking = true;
         reply.Ok();
     }
@@ -53,6 +56,9 @@ internal static class ClusterCommands
     /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
     private static void SetFollowerReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
     {
+        if (RefuseIfStandalone(client.Services, client.Session, reply))
+            return;
+
         client.Requests.AllowsFollowerReads = takesFollowerReads;
         reply.Ok();
     }
@@ -60,7 +66,7 @@ internal static class ClusterCommands
     /// <summary>Wraps a subcommand that fails unless the node is in a cluster.</summary>
     private static LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
     {
-        if (!RefuseIfNotMember(client.Services, reply))
+        if (!RefuseIfNoCluster(client.Services, client.Session, reply))
             handler(client, client.Services.Host.Group, args, reply);
     };
 
@@ -69,7 +75,7 @@ internal static class ClusterCommands
     /// </summary>
     private static NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (services, args, reply) =>
     {
-        if (!RefuseIfNotMember(services, reply))
+        if (!RefuseIfNoCluster(services, session: null, reply))
             handler(services, services.Host.Group, args, reply);
     };
 
@@ -78,7 +84,7 @@ internal static class ClusterCommands
     {
         if (client.Services.Role.HidesTopology(client.Session))
         {
-            reply.Error("ERR This instance has cluster support disabled"u8);
+            reply.Error(ReportedRole.NoClusterSupport);
             return;
         }
 
@@ -104,7 +110,7 @@ internal static class ClusterCommands
 
         // Returns false if the reply is deferred.
         bool Ask(ClientConnection client, CommandArgs args, RespWriter reply) =>
-            RefuseIfNotMember(client.Services, reply) || client.Services.SlotQueryBarrier.Answer(
+            RefuseIfNoCluster(client.Services, client.Session, reply) || client.Services.SlotQueryBarrier.Answer(
                 client, reply, answer => handler(client, client.Services.Host.Group, default, answer));
     }
 
@@ -126,6 +132,9 @@ internal static class ClusterCommands
 
         bool Ask(ClientConnection client, CommandArgs args, RespWriter reply)
         {
+            if (RefuseIfStandalone(client.Services, client.Session, reply))
+                return true;
+
             if (SlotIndexOf(client).IsComplete)
             {
                 answer(client, args, reply);
@@ -162,13 +171,25 @@ internal static class ClusterCommands
     private static SlotIndex SlotIndexOf(ClientConnection client) => client.Services.SlotIndexer.GetOrCreate();
 
     /// <summary>Replies with an error and returns true if this node is not a cluster member yet.</summary>
-    private static bool RefuseIfNotMember(ClientServices services, RespWriter reply)
+    private static bool RefuseIfNoCluster(ClientServices services, ClientSession? session, RespWriter reply)
     {
+        if (RefuseIfStandalone(services, session, reply))
+            return true;
+
         Admission admission = services.Host.Admission;
         if (admission.State is not (NodeState.Uninitialized or NodeState.Joining))
             return false;
 
         reply.Raw(admission.Refusal(null)!);
+        return true;
+    }
+
+    private static bool RefuseIfStandalone(ClientServices services, ClientSession? session, RespWriter reply)
+    {
+        if (!services.Role.IsStandalone || session?.Name == ReportedRole.ToolName)
+            return false;
+
+        reply.Error(ReportedRole.NoClusterSupport);
         return true;
     }
 

@@ -8,10 +8,6 @@ namespace Redis.Server.Frontend;
 /// </summary>
 internal sealed class CompatibilityOptions
 {
-    private static readonly string[] Policies =
-        ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "volatile-lrm", "allkeys-lru",
-            "allkeys-lfu", "allkeys-random", "allkeys-lrm", "noeviction"];
-
     private const string TitleVariables = "title|listen-addr|server-mode|port|tls-port|unixsocket|config-file";
 
     private static readonly string[] ShutdownModes = ["default", "save", "nosave", "now", "force", "safe", "failover"];
@@ -50,23 +46,6 @@ internal sealed class CompatibilityOptions
                 string.Join(' ', words).Equals("no one", StringComparison.OrdinalIgnoreCase) ? [] : words,
             RequiredValue =
                 ([], "nodes join with RAFT.CLUSTER JOIN, and the command REPLICAOF makes their cluster follow a Redis"),
-        });
-
-        _table.BeginSection(OptionSection.Data);
-        _table.Add(new ChoiceOption("maxmemory-policy", "noeviction", Policies, OptionFlags.None,
-            "What happens at maxmemory; only noeviction, which refuses writes.")
-        {
-            RequiredValue = ("noeviction", "nodes of a Raft cluster evict nothing"),
-        });
-        _table.Add(new WordsOption("save", [], ' ', "empty", OptionFlags.None,
-            "Snapshots by time; only \"\", because the Raft log decides when a snapshot is due.", SavePoints.Check)
-        {
-            RequiredValue = ([], "the Raft log decides when a snapshot is due"),
-        });
-        _table.Add(new YesNoOption("appendonly", false, OptionFlags.None,
-            "Append-only file; only no, because the Raft log takes its place.")
-        {
-            RequiredValue = (false, "the Raft log takes the place of the append-only file"),
         });
 
         _table.BeginSection(OptionSection.Tls);
@@ -144,7 +123,6 @@ internal sealed class CompatibilityOptions
         YesNo("aof-use-rdb-preamble", true, Mutable);
         Text("appenddirname", "appendonlydir", Immutable);
         Text("appendfilename", "appendonly.aof", Immutable);
-        Choice("appendfsync", "everysec", ["everysec", "always", "no"], Mutable);
         Bytes("auto-aof-rewrite-min-size", 64 << 20, Mutable);
         Number("auto-aof-rewrite-percentage", 100, 0, int.MaxValue, Mutable);
         YesNo("no-appendfsync-on-rewrite", false, Mutable);

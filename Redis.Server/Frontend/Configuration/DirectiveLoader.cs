@@ -26,6 +26,7 @@ internal static class DirectiveLoader
             });
         }
 
+        options.Persistence.SetDefaultFsync(options.Raft.LogFsync);
         foreach (Option option in options.Table.All)
         {
             if (option.ValidationError is { } error)
@@ -62,7 +63,10 @@ internal static class DirectiveLoader
         }
         if (directive.Words.Count < 2 && !option.Has(OptionFlags.MultiWord))
             throw shown.ToException("wrong number of arguments");
-        if (option.Load(directive.ArgumentsFor(option)) is { } reason)
+        IReadOnlyList<string> words = directive.ArgumentsFor(option);
+        if (option.Has(OptionFlags.Cumulative) && words is not [""])
+            words = [.. option.Text.Split(' '), .. words];
+        if (option.Load(words) is { } reason)
             throw shown.ToException(reason);
         given.Add((option, shown));
     }

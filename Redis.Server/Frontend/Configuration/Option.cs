@@ -33,6 +33,9 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
 
     public bool IsDefault => Text == DefaultText;
 
+    /// <summary>Whether the configuration file or the command line has set the option.</summary>
+    public bool IsConfigured { get; protected set; }
+
     public bool Has(OptionFlags flag) => (Flags & flag) != 0;
 
     /// <summary>
@@ -42,7 +45,7 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
 
     /// <summary>
     /// Like <see cref="Set"/>, but for startup. It accepts any well-formed value, even one that a Raft cluster does not
-    /// support (such as "appendonly yes"), because a later line or the command line may override it.
+    /// support (such as "cluster-enabled yes"), because a later line or the command line may override it.
     /// <see cref="ValidationError"/> is checked afterwards.
     /// </summary>
     public abstract string? Load(IReadOnlyList<string> words);
@@ -76,15 +79,13 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
 
     public T Default { get; private set; } = initial;
 
-    private bool _isConfigured;
-
     /// <summary>
     /// Changes the default for this process. The value changes too, unless it was configured explicitly.
     /// </summary>
     public void SetDefault(T value)
     {
         Default = value;
-        Value = _isConfigured ? Value : value;
+        Value = IsConfigured ? Value : value;
     }
 
     public override string Text => Format(Value);
@@ -104,7 +105,7 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
 
     public sealed override string? Load(IReadOnlyList<string> words)
     {
-        _isConfigured = true;
+        IsConfigured = true;
         return Parse(words, out T value) ?? Assign(value);
     }
 

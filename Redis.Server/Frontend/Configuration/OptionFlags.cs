@@ -41,4 +41,7 @@ internal enum OptionFlags
 
     /// <summary>The option decides what applications see, so all members of a group use one value.</summary>
     Group = 1024,
+
+    /// <summary>At startup each directive adds its words to those before, and an empty one clears them.</summary>
+    Cumulative = 2048,
 }

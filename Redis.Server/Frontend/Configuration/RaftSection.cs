@@ -41,6 +41,16 @@ internal sealed class RaftSection(OptionTable table)
     /// </summary>
     public BootstrapDnsName? BootstrapName => _bootstrap.Value is [var only] ? BootstrapDnsName.Parse(only) : null;
 
+    private readonly ChoiceOption _standalone = table.Add(new ChoiceOption(
+        "raft.standalone", "no", ["no", "yes", "member"], OptionFlags.Immutable | OptionFlags.NotInRedis,
+        "yes: appear to clients as a standalone Redis, and without raft.bootstrap form a cluster of this node alone; member: only appear so."));
+
+    /// <summary>Whether clients are told that this node is a Redis without cluster support.</summary>
+    public bool IsStandalone => _standalone.Value != "no";
+
+    /// <summary>Whether this node bootstraps a cluster on an empty directory without asking any other node.</summary>
+    public bool FormsAlone => _standalone.Value == "yes" && _bootstrap.Value.Count == 0;
+
     private readonly TextOption _clusterName = table.Add(new TextOption(
         "raft.cluster-name", "", OptionFlags.NotInRedis,
         "A new node joins only a cluster whose leader has the same name; empty: only one without a name.",

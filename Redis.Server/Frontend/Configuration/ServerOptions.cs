@@ -20,6 +20,11 @@ internal sealed class ServerOptions(OptionTable table)
 
         CompatibilityOptions.AddTo(Table);
         Table.Constraints = [.. OptionConstraints.Create(this), .. Table.Constraints];
+        Table.Changed += option =>
+        {
+            if (option.Name == "raft.log-fsync")
+                Persistence.SetDefaultFsync(Raft.LogFsync);
+        };
     }
 
     public OptionTable Table { get; } = table;
@@ -166,6 +171,8 @@ internal sealed class ServerOptions(OptionTable table)
 
     public DataSection Data { get; } = new(table);
 
+    public PersistenceSection Persistence { get; } = new(table);
+
     public SecuritySection Security { get; } = new(table);
 
     public TlsSection Tls { get; } = new(table);
@@ -183,6 +190,15 @@ internal sealed class ServerOptions(OptionTable table)
         Raft.ClusterPassword.Length > 0 || Raft.ClusterUser != "default" ? (Raft.ClusterUser, Raft.ClusterPassword)
         : Security.RequirePass.Length > 0 ? (Raft.ClusterUser, Security.RequirePass)
         : null;
+
+    /// <summary>
+    /// The credentials to try if a peer refuses <see cref="PeerCredentials"/>, or null. They let a rolling restart add
+    /// or change raft.cluster-password. A node that has yet to join has none, so that its wrong password is noticed.
+    /// </summary>
+    public (string User, string Password)? FallbackCredentials =>
+        Table.IsMember && Raft is { ClusterUser: "default", ClusterPassword.Length: > 0 }
+            && Security.RequirePass.Length > 0 && Security.RequirePass != Raft.ClusterPassword
+            ? (Raft.ClusterUser, Security.RequirePass) : null;
 
     /// <summary>
     /// The host:port at which other nodes reach this node. It is raft.addr if that is set. Otherwise it is the first

@@ -19,5 +19,5 @@ internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> fi
     /// <summary>The identity and credentials for a peer handshake.</summary>
     public PeerIdentity ForPeers() => new(
         ClusterId, NodeId, options.AdvertisedAddress, options.PeerCredentials, options.Raft.ResponseTimeout,
-        GroupVersion);
+        GroupVersion, options.FallbackCredentials);
 }

@@ -132,6 +132,10 @@ internal static class ReplicationInfo
     private static IEnumerable<ReplicaStatus> Followers(
         ClientServices services, RaftStatus? status, ReplicationOffsets offsets)
     {
+        // Standalone followers report themselves as masters, so no client may be sent to them as replicas.
+        if (services.Role.IsStandalone && services.Options.Raft.FollowerRole != FollowerRole.Replica)
+            yield break;
+
         foreach (PeerStatus peer in status?.Peers ?? [])
         {
             if (!services.Host.Mesh.IsConnected(peer.Id) || peer.Silence > 2 * services.Options.Raft.ElectionTimeout)

@@ -46,7 +46,8 @@ internal sealed class ServerInfo
             new("errorstats", true, text => StatisticsInfo.WriteErrors(text, statistics)),
             new("latencystats", false, text => StatisticsInfo.WriteLatencies(text, statistics,
                 services.Options.Diagnostics.LatencyPercentiles)),
-            new("cluster", true, text => InfoText.Section(text, "Cluster", ("cluster_enabled", 1))),
+            new("cluster", true, text => InfoText.Section(text, "Cluster",
+                ("cluster_enabled", services.Role.IsStandalone ? 0 : 1))),
             new("keyspace", true, WriteKeyspace),
             new("raft", true, raft.Write),
         ];
@@ -202,7 +203,7 @@ internal sealed class ServerInfo
             ("rdb_last_cow_size", 0),
             ("rdb_last_load_keys_expired", 0),
             ("rdb_last_load_keys_loaded", host.Loading.LoadedKeys),
-            ("aof_enabled", 0),
+            ("aof_enabled", 1), // the Raft log
             ("aof_rewrite_in_progress", 0),
             ("aof_rewrite_scheduled", 0),
             ("aof_last_rewrite_time_sec", -1),
@@ -213,7 +214,13 @@ internal sealed class ServerInfo
             ("aof_last_write_status", "ok"),
             ("aof_last_cow_size", 0),
             ("module_fork_in_progress", 0),
-            ("module_fork_last_cow_size", 0));
+            ("module_fork_last_cow_size", 0),
+            ("aof_current_size", host.Consensus.Read(static (_, log) => log.FileSize, 0L)),
+            ("aof_base_size", 0),
+            ("aof_pending_rewrite", 0),
+            ("aof_buffer_length", 0),
+            ("aof_pending_bio_fsync", 0),
+            ("aof_delayed_fsync", 0));
         if (host.Admission.State == NodeState.Loading)
             InfoText.Fields(text, LoadingFields(host.Loading));
     }

@@ -58,12 +58,15 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     }
 
     /// <summary>Returns the error reply if the login is refused, and otherwise null.</summary>
-    private static async Task<RespReply?> LogInAsync(RespClient client, (string User, string Password)? login,
+    private async Task<RespReply?> LogInAsync(RespClient client, (string User, string Password)? login,
         CancellationToken cancellation)
     {
         RespReply? reply = login is var (user, password)
             ? await client.CallAsync(["AUTH", user, password], cancellation).ConfigureAwait(false)
             : null;
+        if (reply is { IsError: true } && login == options.PeerCredentials && options.FallbackCredentials is { } other)
+            reply = await client.CallAsync(["AUTH", other.User, other.Password], cancellation).ConfigureAwait(false);
+
         return reply is { IsError: true } ? reply : null;
     }
 

@@ -57,6 +57,13 @@ internal static class PeerHandshake
             return new PeerConnection(
                 transport, await DialAsync(transport, self(), to, purpose).ConfigureAwait(false));
         }
+        catch (IOException refusal) when (LoginRefusal.IsLoginError(refusal.Message)
+            && self() is { FallbackLogin: not null } identity)
+        {
+            transport.Close();
+            PeerIdentity fallback = identity with { Login = identity.FallbackLogin, FallbackLogin = null };
+            return await ConnectAsync(dial, address, () => fallback, to, purpose, cancellation).ConfigureAwait(false);
+        }
         catch
         {
             transport.Close();

@@ -11,5 +11,7 @@ namespace Redis.Server.Frontend;
 /// <param name="GroupVersion">
 /// The feature level at which the Raft group runs. A peer must support at least this version.
 /// </param>
+/// <param name="FallbackLogin">The credentials to try if the peer refuses the first ones, or null.</param>
 internal sealed record PeerIdentity(string ClusterId, int NodeId, string Address,
-    (string User, string Password)? Login, TimeSpan Timeout, int GroupVersion);
+    (string User, string Password)? Login, TimeSpan Timeout, int GroupVersion,
+    (string User, string Password)? FallbackLogin = null);

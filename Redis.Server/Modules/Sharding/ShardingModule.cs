@@ -10,7 +10,14 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
 
     public override IEnumerable<Command> Commands => ShardCommands.Rows;
 
-    public override void AddOptions(ServerOptions options) => _ = options.Sharding;
+    public override void AddOptions(ServerOptions options)
+    {
+        ShardingOptions sharding = options.Sharding;
+        OptionConstraint singleGroup = new("raft.standalone", "raft.sharding", () =>
+            sharding.IsEnabled && options.Raft.IsStandalone
+                ? "raft.standalone is for a single group, and excludes raft.sharding yes" : null);
+        options.Table.Constraints = [.. options.Table.Constraints, singleGroup];
+    }
 
     /// <summary>With sharding, followers redirect clients by default, as Redis Cluster does.</summary>
     public override void OnOptionsLoaded(ServerOptions options) =>
