@@ -117,6 +117,42 @@ internal sealed class ContainerTests
         Assert.That(Path.Combine(_root, "former-node-4"), Does.Exist);
     }
 
+    [TestCase("secret\n", "secret")]
+    [TestCase("\uFEFF\"a\\b $c #ä'\r\n", "\"a\\b $c #ä'")]
+    public async Task APasswordInAFile_ReachesTheServer_ButNotItsCommandLine(string content, string password)
+    {
+        Fake("redis-raft-server", "echo \"$@\"; cat");
+        string file = Path.Combine(_root, "password");
+        await File.WriteAllTextAsync(file, content);
+        (_, string output) = await InstalledProgram.RunAsync(
+            Shell(EntryPoint, "", ("REQUIREPASS_FILE", file), ("RAFT_CLUSTER_PASSWORD_FILE", file)));
+        using StringReader lines = new(output);
+        Assert.That(await lines.ReadLineAsync(), Is.EqualTo("--dir /data --protected-mode no -"));
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["-"], lines);
+        Assert.That((options.Security.RequirePass, options.Raft.ClusterPassword), Is.EqualTo((password, password)));
+    }
+
+    [TestCase("/dev/null")]
+    [TestCase("missing")]
+    public async Task AFileWithoutAPassword_StartsNoOpenServer(string file)
+    {
+        Fake("redis-raft-server", "exit 0");
+        (int code, string output) = await InstalledProgram.RunAsync(Shell(EntryPoint, "", ("REQUIREPASS_FILE", file)));
+        Assert.That(code, Is.EqualTo(1));
+        Assert.That(output, Does.Contain($"no password for requirepass in {file}"));
+    }
+
+    [TestCase("# protected-mode yes\n", "--raft.standalone yes --protected-mode no")]
+    [TestCase("protected-mode yes\n", "--raft.standalone yes")]
+    public async Task InPlaceOfRedis_ProtectedModeIsOff_UnlessTheFileSetsIt(string content, string options)
+    {
+        Fake("redis-raft-server", "echo \"$@\"");
+        string file = Path.Combine(_root, "redis.conf");
+        await File.WriteAllTextAsync(file, content);
+        (_, string output) = await InstalledProgram.RunAsync(Shell(EntryPoint, file, ("RAFT_STANDALONE", "yes")));
+        Assert.That(output.Trim(), Is.EqualTo($"{file} --dir /data {options}"));
+    }
+
     [Test]
     public async Task TheEntryPoint_RunsOtherCommandsUnchanged()
     {
@@ -166,7 +202,7 @@ internal sealed class ContainerTests
         Assert.That(code, Is.Zero);
         Assert.That(Regex.Match(text, @"--raft\.slot-config\n +- (.*)").Groups[1].Value, Is.EqualTo("\"0:16383\""));
         Assert.That(Regex.Match(other, @"--raft\.slot-config\n +- (.*)").Groups[1].Value, Is.EqualTo("\"\""));
-        Assert.That(other, Does.Contain("redis-raft-b-0.redis-raft-b:6379,redis-raft-b-1.redis-raft-b:6379"));
+        Assert.That(other, Does.Contain("redis-raft-b-0.redis-raft-b.$(POD_NAMESPACE).svc:6379,redis-raft-b-1."));
         Assert.That(Regex.Matches(other, "app: ([a-z-]+)").Select(app => app.Groups[1].Value),
             Is.All.EqualTo("redis-raft-b"));
     }

@@ -20,12 +20,13 @@ internal sealed class HelmChartTests
         Assert.That(code, Is.Zero, output);
     }
 
-    /// <summary>With REWRITE_DOCS=1 the file is regenerated below its opening comment.</summary>
+    /// <summary>With REWRITE_DOCS=1 the file is regenerated below its opening comment, without the Secret.</summary>
     [Test]
     public async Task KubernetesYml_IsTheChartWithItsDefaults()
     {
         string text = await File.ReadAllTextAsync(Manifest);
-        string expected = text[..text.IndexOf("---\n", StringComparison.Ordinal)] + await RenderAsync("redis-raft");
+        string expected = text[..text.IndexOf("---\n", StringComparison.Ordinal)]
+            + Regex.Replace(await RenderAsync("redis-raft"), "(?s)---\napiVersion: v1\nkind: Secret\n.*?(?=---\n)", "");
         if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
             await File.WriteAllTextAsync(Manifest, text = expected);
         Assert.That(text, Is.EqualTo(expected), "Run the tests once with REWRITE_DOCS=1 and commit kubernetes.yml.");
@@ -40,23 +41,26 @@ internal sealed class HelmChartTests
     {
         string text = await RenderAsync("app", "--set-json", """extraArgs=["--maxmemory",200000000]""", "--set",
             "replicas=5,bootstrapReplicas=2,clusterName=production,slots=,passwordSecret=login,stopWaitSeconds=0,"
+            + "clusterDomain=k8s.local,backup.claim=shared,backup.every=2592000,"
             + "updateStrategy=OnDelete,antiAffinity=false,storage.className=fast,imagePullSecrets[0].name=pull");
         string[] arguments = [.. Regex.Match(text, @"args:\n(?: +- (.*)\n)+").Groups[1].Captures
-            .Select(argument => argument.Value.Trim('"'))];
+            .Select(argument => argument.Value.Trim('"').Replace("$(POD_NAMESPACE)", "ns", StringComparison.Ordinal))];
         ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
         Assert.That(options.Raft.Bootstrap,
-            Is.EqualTo(new[] { "app-redis-raft-0.app-redis-raft:6379", "app-redis-raft-1.app-redis-raft:6379" }),
-            "a name that ends in .app would be public");
+            Is.EqualTo(Enumerable.Range(0, 2).Select(i => $"app-redis-raft-{i}.app-redis-raft.ns.svc.k8s.local:6379")));
         Assert.That(
             (options.Raft.ClusterName, options.Table.Find("raft.slot-config")!.Text, options.Data.MaxMemory,
                 options.Security.RequirePass),
-            Is.EqualTo(("production", "", 200_000_000, "$(REDISCLI_AUTH)")));
+            Is.EqualTo(("production", "", 200_000_000, "")));
+        Assert.That(options.Table.Get(["backup-to", "backup-every"]).Select(option => option.Value),
+            Is.EquivalentTo(new[] { "/backup", "2592000" }));
         Assert.That(text, Does.Contain("replicas: 5\n").And.Contain("secretKeyRef: {name: \"login\"")
             .And.Contain("storageClassName: \"fast\"").And.Contain("terminationGracePeriodSeconds: 20\n")
             .And.Not.Match("preStop|rollingUpdate|affinity"));
     }
 
     [TestCase("redis-raft", "replicas=1", "bootstrapReplicas must be between 1 and replicas")]
+    [TestCase("redis-raft", "backup.claim=a,backup.program=b", "only one of")]
     [TestCase("my.app", "replicas=3", "cannot name a StatefulSet")]
     public async Task ValuesThatFormNoCluster_AreRefused(string release, string value, string message)
     {
@@ -73,7 +77,7 @@ internal sealed class HelmChartTests
         return Regex.Replace(output.ReplaceLineEndings("\n"), "(?m)^(# Source: .*)?\n", "");
     }
 
-    private static Task<(int Code, string Output)> HelmAsync(params string[] arguments)
+    internal static Task<(int Code, string Output)> HelmAsync(params string[] arguments)
     {
         string? helm = InstalledProgram.Find("helm");
         if (helm is null)

@@ -4,21 +4,23 @@
 #   dotnet cake --target=Publish --platforms=$platform
 #   cp docs/deploy/entrypoint.sh docs/deploy/health-check.sh artifacts/publish/$platform
 #   docker build -f docs/deploy/Dockerfile -t redis-on-raft -t redis-on-raft:0.4.0 artifacts/publish/$platform
+# With "--target standalone" the image takes the place of Redis's own: see docs/quick-start.md.
 
 # A stage of its own, because changing the mode in the final image would store the program twice.
 FROM debian:bookworm-slim AS programs
 COPY redis-raft-server entrypoint.sh health-check.sh /programs/
 RUN chmod 755 /programs/*
 
-FROM debian:bookworm-slim
+FROM debian:bookworm-slim AS node
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install -y --no-install-recommends libssl3 redis-tools \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 999 redis-raft \
     && useradd --system --uid 999 --gid 999 --no-create-home redis-raft \
-    && mkdir /data \
-    && chown redis-raft:redis-raft /data
+    && mkdir /data /backup \
+    && chown redis-raft:redis-raft /data /backup \
+    && ln -s entrypoint.sh /usr/local/bin/redis-server
 COPY --from=programs /programs/ /usr/local/bin/
 # No socket for debuggers and profilers, which needs a writable /tmp.
 ENV DOTNET_EnableDiagnostics=0
@@ -31,4 +33,16 @@ EXPOSE 6379
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5s CMD ["health-check.sh"]
 ENTRYPOINT ["entrypoint.sh"]
-CMD ["--bind", "0.0.0.0"]
+CMD ["--bind", "*", "-::*"]
+
+# A node that forms a cluster by itself and appears as a standalone Redis. Like Redis's image, it has no health check,
+# and starts as root only to take over the data directory.
+FROM node AS standalone
+# hadolint ignore=DL3002
+USER root
+ENV RAFT_STANDALONE=yes RUN_AS=redis-raft
+HEALTHCHECK NONE
+CMD ["redis-server"]
+
+# The last stage is the default target.
+FROM node

@@ -13,13 +13,13 @@ name: redis-on-raft
 
 x-node: &node
   image: redis-on-raft
-  command: ["--bind", "0.0.0.0", "--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.bootstrap", "node1:6379,node2:6380,node3:6381"]
+  command: ["--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.bootstrap", "node1:6379,node2:6380,node3:6381"]
   stop_grace_period: 20s
   restart: on-failure
 
 x-second: &second
   <<: *node
-  command: ["--bind", "0.0.0.0", "--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "", "--raft.bootstrap", "node4:6382,node5:6383,node6:6384"]
+  command: ["--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "", "--raft.bootstrap", "node4:6382,node5:6383,node6:6384"]
   profiles: ["groups"]
 
 services:

@@ -28,7 +28,10 @@ unset REDISCLI_AUTH
 # shellcheck disable=SC2086
 reply=$(redis-cli -h 127.0.0.1 -p "$port" ${REDISCLI_ARGS:-} RAFT.HEALTH 2>&1)
 case "$reply" in
-    *' ready') exit 0 ;;
+    *' ready')
+        # See entrypoint.sh.
+        [ -z "${POD_UID:-}" ] || rm -f "${DATA_DIR:-/data}/pod-is-new"
+        exit 0 ;;
     *' starting loading' | *' starting removed') [ "$what" != alive ] || exit 0 ;;
     *' starting '* | *' unready '* | *'max number of clients'*) [ "$what" = ready ] || exit 0 ;;
 esac

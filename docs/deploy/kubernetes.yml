@@ -3,10 +3,14 @@
 # nodes that are ready. Updates replace one node after the other, each when the one before is ready.
 # The image of docs/deploy/Dockerfile must be on the machines; or put your registry in front of its name.
 #
+# Give the nodes a password of their own, so that one for clients can later be added or changed pod by pod:
+#   openssl rand -hex 32 | kubectl create secret generic redis-raft-nodes --from-file=password=/dev/stdin
+# docs/kubernetes.md describes passwords, TLS and backups.
+#
 # To grow, raise replicas and leave raft.bootstrap as it is. To shrink, call RAFT.NODE REMOVE for the last node, and then
 # lower replicas. If the set grows again, that node joins as a new one, and its volume keeps the old files.
 #
-# To add a group, start the same under another name and without slots:
+# To add a group, start the same under another name, without slots and with the same passwords:
 #   sed 's/redis-raft/redis-raft-b/g; s/0:16383//' docs/deploy/kubernetes.yml | kubectl apply -f -
 #   kubectl exec redis-raft-0 -- redis-raft-server rebalance redis-raft-0.redis-raft:6379 redis-raft-b-0.redis-raft-b:6379
 #
@@ -81,8 +85,8 @@ spec:
           image: redis-on-raft:0.4.0
           imagePullPolicy: IfNotPresent
           args:
-            - --bind
-            - 0.0.0.0
+            - --raft.standalone
+            - "no"
             - --raft.follower-proxy
             - "yes"
             - --raft.sharding
@@ -90,7 +94,7 @@ spec:
             - --raft.slot-config
             - "0:16383"
             - --raft.bootstrap
-            - redis-raft-0.redis-raft:6379,redis-raft-1.redis-raft:6379,redis-raft-2.redis-raft:6379
+            - redis-raft-0.redis-raft.$(POD_NAMESPACE).svc:6379,redis-raft-1.redis-raft.$(POD_NAMESPACE).svc:6379,redis-raft-2.redis-raft.$(POD_NAMESPACE).svc:6379
           env:
             - name: POD_NAME
               valueFrom:
@@ -98,8 +102,14 @@ spec:
             - name: POD_UID
               valueFrom:
                 fieldRef: {fieldPath: metadata.uid}
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
             - name: RAFT_ADDR
-              value: $(POD_NAME).redis-raft:6379
+              value: $(POD_NAME).redis-raft.$(POD_NAMESPACE).svc:6379
+            - name: RAFT_CLUSTER_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: redis-raft-nodes, key: password, optional: true}
           ports:
             - {name: redis, containerPort: 6379}
           # The update of a Parallel set stops this pod even if another one is down. Wait until the others are a majority.
@@ -109,6 +119,7 @@ spec:
           startupProbe:
             exec: {command: [health-check.sh, alive]}
             periodSeconds: 2
+            timeoutSeconds: 3
             failureThreshold: 150
           livenessProbe:
             exec: {command: [health-check.sh, alive]}
@@ -131,6 +142,10 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: tmp
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -17,7 +17,7 @@ services:
   redisraft:
     image: redis-on-raft
     hostname: "{{.Node.ID}}.redisraft.internal"
-    command: --bind 0.0.0.0 --raft.follower-proxy yes --raft.sharding yes --raft.bootstrap tasks.redisraft.internal:6379/3
+    command: --raft.follower-proxy yes --raft.sharding yes --raft.bootstrap tasks.redisraft.internal:6379/3
     networks:
       redisraft:
         aliases:
@@ -50,7 +50,7 @@ services:
   redisraft2:
     image: redis-on-raft
     hostname: "{{.Node.ID}}.redisraft2.internal"
-    command: ["--bind", "0.0.0.0", "--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "", "--raft.bootstrap", "tasks.redisraft2.internal:6379/3"]
+    command: ["--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "", "--raft.bootstrap", "tasks.redisraft2.internal:6379/3"]
     networks:
       redisraft:
         aliases:

@@ -42,6 +42,9 @@ internal sealed class Machines : IDisposable
         _shell.BeginErrorReadLine();
     }
 
+    /// <summary>A directory that all machines see, also as $ROOT.</summary>
+    public string Root => _root;
+
     /// <summary>Creates machines 1, 2, ... Skips the test if namespaces are unavailable.</summary>
     /// <param name="count">The number of machines.</param>
     /// <param name="address">Each machine's address.</param>
@@ -111,6 +114,15 @@ internal sealed class Machines : IDisposable
         await EndAsync(machine);
     }
 
+    /// <summary>Sends SIGTERM, and returns the exit code.</summary>
+    public async Task<string> TerminateAsync(int machine)
+    {
+        await AskAsync($"kill $(cat $ROOT/{machine}/pid)");
+        return await EndAsync(machine);
+    }
+
+    public bool HasEnded(int machine) => File.Exists(Path.Combine(_root, $"{machine}", "exit"));
+
     /// <summary>Waits for a machine's server to exit and returns its exit code.</summary>
     public Task<string> EndAsync(int machine)
     {
@@ -176,13 +188,15 @@ internal sealed class Machines : IDisposable
             """);
         for (int i = 1; i <= count; i++)
         {
+            (string prefix, string flags) =
+                address(i).Contains(':', StringComparison.Ordinal) ? ("/64", " nodad") : ("/24", "");
             hosts.Append(CultureInfo.InvariantCulture, $"{address(i)} node{i}.example {string.Join(' ', names(i))}\n");
             setUp.Append(CultureInfo.InvariantCulture, $"""
                 mkdir -p $ROOT/{i}/data $ROOT/{i}/mnt/backup $ROOT/{i}/home
                 ip netns add m{i}
                 ip link add port{i} type veth peer name eth0 netns m{i}
                 ip link set port{i} master hub up
-                ip -n m{i} addr add {address(i)}/24 dev eth0
+                ip -n m{i} addr add {address(i)}{prefix} dev eth0{flags}
                 ip -n m{i} link set eth0 up
                 ip -n m{i} link set lo up
 
@@ -214,5 +228,5 @@ internal sealed class Machines : IDisposable
     private void Note(int machine, string text) =>
         TestContext.Out.WriteLine($"{Stopwatch.GetElapsedTime(_started).TotalSeconds:0.0} s node{machine}$ {text}");
 
-    private static string Quoted(string text) => $"'{text.Replace("'", "'\\''", StringComparison.Ordinal)}'";
+    public static string Quoted(string text) => $"'{text.Replace("'", "'\\''", StringComparison.Ordinal)}'";
 }

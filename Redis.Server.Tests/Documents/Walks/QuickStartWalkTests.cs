@@ -36,6 +36,42 @@ internal sealed partial class QuickStartWalkTests
             "what needs the sources or a package is tried by other tests");
     }
 
+    /// <summary>The commands of the compose files, through the scripts of the image's target standalone.</summary>
+    [Test]
+    public async Task TheStandaloneImage_ReplacesARedis_AndGrowsToThreeNodes()
+    {
+        if (InstalledProgram.Find("redis-server") is null)
+            Assert.Ignore("redis-server is not installed.");
+        Page page = Page.Read("docs", "quick-start.md");
+        string CommandOf(string beginning) =>
+            Regex.Match(page.Block("Replace Redis in a compose file", beginning), "command: (.*)").Groups[1].Value;
+        string deploy = SourceTree.PathOf("docs", "deploy");
+        string variable =
+            Regex.Match(await File.ReadAllTextAsync(Path.Combine(deploy, "Dockerfile")), @"RAFT_STANDALONE=\w+").Value;
+        using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [$"redis{i}"]);
+        Task StartAsync(int machine, string command) => machines.LeaveRunningAsync(
+            machine, new Example($"env DATA_DIR=/var/lib/redis-raft {variable} {command}", ""));
+
+        await StartAsync(1, $"{CommandOf("services")} --dir /var/lib/redis-raft");
+        await machines.ExpectAsync(1, "redis-cli SET count 1", "OK");
+        await machines.TerminateAsync(1);
+
+        await machines.TypeAsync(1, $"install {Machines.Quoted(deploy)}/entrypoint.sh $ROOT/bin/redis-server");
+        await StartAsync(1, CommandOf("services"));
+        await machines.ExpectAsync(2, "redis-cli -h redis1 PING", "PONG");
+        Assert.That(await machines.TypeAsync(2, "redis-cli -h redis1 INCR count"), Is.EqualTo("2\n"));
+        await machines.TerminateAsync(1);
+        Assert.That(machines.OutputOf(1), Does.Contain("Accepted without effect: appendonly, save."));
+
+        foreach (int machine in (int[])[3, 2, 1])
+            await StartAsync(machine, $"RAFT_ADDR=redis{machine}:6379 {CommandOf("x-node")}");
+        await machines.ExpectAsync(3, "redis-cli INFO raft", "raft_num_voting_nodes:3");
+        await machines.ExpectAsync(3, "redis-cli INFO raft", "addr=redis1,");
+        await machines.ExpectAsync(3, "redis-cli GET count", "2\n");
+        Assert.That(await machines.TypeAsync(3, "redis-raft-server backup redis2:6379 --to /mnt/backup "
+            + "&& redis-raft-server restore redis2:6379 --from /mnt/backup --replace"), Does.Contain("restored in"));
+    }
+
     [GeneratedRegex(@"(?m)^1 +5001 +leader +(\d+) ")]
     private static partial Regex Leader();
 }

@@ -17,8 +17,39 @@ clusterName: ""
 slots: "0:16383"
 # Name of a Secret whose key "password" becomes requirepass. Empty: every pod that reaches the service has access.
 passwordSecret: ""
+# Name of a Secret whose key "password" becomes raft.cluster-password, with which the nodes log in to each other.
+# Empty: the chart generates one. Name one for several groups, which share it, and if you deploy with "helm template".
+nodeSecret: ""
+# Pods announce POD.SERVICE.NAMESPACE.svc, followed by this domain if it is set, as in cluster.local.
+clusterDomain: ""
+
+tls:
+  # Name of a Secret with tls.crt, tls.key and ca.crt. Then port 6379 speaks only TLS, also between the nodes.
+  secret: ""
+  # Whether clients need a certificate from that CA.
+  authClients: true
+
+# Where backups and the log archive go. Set either claim or program.
+backup:
+  # Name of a PersistentVolumeClaim with ReadWriteMany. It is mounted at /backup.
+  claim: ""
+  # Name of a ConfigMap whose key "store" is a storage program. It becomes /backup/store.
+  program: ""
+  # backup-every, in seconds, and backup-keep.
+  every: 86400
+  keep: 7
+
 # More options for the server, such as ["--metrics-port", "9121"].
 extraArgs: []
+# More entries for the pod's env, volumes and volumeMounts.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+# The volume for /tmp, where "restore" replays the log. Empty: an emptyDir.
+tmpVolume: {}
+
+# The pods mount their volumes but run no server, so that "recover" can.
+maintenance: false
 
 # With OnDelete a pod is updated only when you delete or evict it.
 updateStrategy: RollingUpdate

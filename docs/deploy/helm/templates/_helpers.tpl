@@ -1,5 +1,5 @@
 {{/*
-The name of all objects. It is the last label of the nodes' host names, and "redis-raft" in it keeps a release named
+The name of all objects. It ends the pods' short host names, and "redis-raft" in it keeps a release named
 "app" or "dev" from becoming a public top-level domain.
 */}}
 {{- define "redis-raft.name" -}}
@@ -10,6 +10,24 @@ The name of all objects. It is the last label of the nodes' host names, and "red
 {{- $name -}}
 {{- end -}}
 
+{{/* What follows a pod's name in its address. It resolves in every namespace. */}}
+{{- define "redis-raft.domain" -}}
+{{ include "redis-raft.name" . }}.$(POD_NAMESPACE).svc{{ with .Values.clusterDomain }}.{{ . }}{{ end }}
+{{- end -}}
+
+{{/* Pods with and without TLS cannot talk to each other, so a rolling update would stall at its first pod. */}}
+{{- define "redis-raft.checkTlsChange" -}}
+{{- $name := include "redis-raft.name" . -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if and $live (eq .Values.updateStrategy "RollingUpdate") -}}
+{{- $hadTls := has "--tls-cluster" (first $live.spec.template.spec.containers).args -}}
+{{- $hasTls := or (not (empty (.Values.tls).secret)) (has "--tls-cluster" (.Values.extraArgs | default list)) -}}
+{{- if ne $hadTls $hasTls -}}
+{{- fail "TLS is turned on or off for all pods at once: upgrade with updateStrategy=OnDelete, then delete the pods" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* raft.bootstrap. It does not depend on replicas, so scaling restarts no pod. */}}
 {{- define "redis-raft.bootstrap" -}}
 {{- $name := include "redis-raft.name" . -}}
@@ -17,5 +35,5 @@ The name of all objects. It is the last label of the nodes' host names, and "red
 {{- if or (lt $count 1) (and .Release.IsInstall (gt $count (int .Values.replicas))) -}}
 {{- fail "bootstrapReplicas must be between 1 and replicas, or the cluster never forms" -}}
 {{- end -}}
-{{- range $i := until $count }}{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ $name }}:6379{{ end -}}
+{{- range $i := until $count }}{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ include "redis-raft.domain" $ }}:6379{{ end -}}
 {{- end -}}

@@ -1,5 +1,10 @@
 {{- $name := include "redis-raft.name" . -}}
 {{- $wait := int .Values.stopWaitSeconds -}}
+{{- /* "helm upgrade --reuse-values" leaves out the defaults that the previous chart did not have. */ -}}
+{{- $tls := .Values.tls | default dict -}}
+{{- $backup := .Values.backup | default dict -}}
+{{- if and $backup.claim $backup.program }}{{ fail "set only one of backup.claim and backup.program" }}{{ end -}}
+{{- include "redis-raft.checkTlsChange" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -21,7 +26,7 @@ spec:
     metadata:
       labels: {app: {{ $name }}}
     spec:
-      terminationGracePeriodSeconds: {{ add $wait 20 }}
+      terminationGracePeriodSeconds: {{ if .Values.maintenance }}1{{ else }}{{ add $wait 20 }}{{ end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
@@ -43,9 +48,13 @@ spec:
         - name: node
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- if .Values.maintenance }}
+          command: [sh, -c, "exec sleep infinity", maintenance]
+          {{- end }}
           args:
-            - --bind
-            - 0.0.0.0
+            {{- /* An image before 0.4.0 would ignore REQUIREPASS. It does not know this option, and stops instead. */}}
+            - --raft.standalone
+            - "no"
             - --raft.follower-proxy
             - "yes"
             - --raft.sharding
@@ -58,9 +67,30 @@ spec:
             - --raft.cluster-name
             - {{ . | quote }}
             {{- end }}
-            {{- if .Values.passwordSecret }}
-            - --requirepass
-            - $(REDISCLI_AUTH)
+            {{- if $tls.secret }}
+            - --port
+            - "0"
+            - --tls-port
+            - "6379"
+            - --tls-cluster
+            - "yes"
+            - --tls-cert-file
+            - /tls/tls.crt
+            - --tls-key-file
+            - /tls/tls.key
+            - --tls-ca-cert-file
+            - /tls/ca.crt
+            - --tls-auth-clients
+            {{- /* With "optional", nodes must still show a certificate. */}}
+            - {{ has (toString $tls.authClients) (list "false" "no") | ternary "optional" "yes" | quote }}
+            {{- end }}
+            {{- if or $backup.claim $backup.program }}
+            - --backup-to
+            - /backup{{ if $backup.program }}/store{{ end }}
+            - --backup-every
+            - {{ dig "every" 86400 $backup | toJson | trimAll "\"" | quote }}
+            - --backup-keep
+            - {{ dig "keep" 7 $backup | toJson | trimAll "\"" | quote }}
             {{- end }}
             {{- range .Values.extraArgs }}
             {{- /* Helm reads the numbers of a values file as floats, and would print large ones as 1e+06. */}}
@@ -73,15 +103,40 @@ spec:
             - name: POD_UID
               valueFrom:
                 fieldRef: {fieldPath: metadata.uid}
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
             - name: RAFT_ADDR
-              value: $(POD_NAME).{{ $name }}:6379
+              value: $(POD_NAME).{{ include "redis-raft.domain" . }}:6379
+            - name: RAFT_CLUSTER_PASSWORD
+              valueFrom:
+                {{- with .Values.nodeSecret }}
+                secretKeyRef: {name: {{ . | quote }}, key: password}
+                {{- else }}
+                {{- /* Optional for kubernetes.yml, which cannot contain a password. */}}
+                secretKeyRef: {name: {{ $name }}-nodes, key: password, optional: true}
+                {{- end }}
             {{- with .Values.passwordSecret }}
+            - name: REQUIREPASS
+              valueFrom:
+                secretKeyRef: {name: {{ . | quote }}, key: password}
             - name: REDISCLI_AUTH
               valueFrom:
                 secretKeyRef: {name: {{ . | quote }}, key: password}
             {{- end }}
+            {{- if $tls.secret }}
+            - name: REDISCLI_ARGS
+              value: --tls --cacert /tls/ca.crt --cert /tls/tls.crt --key /tls/tls.key
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: redis, containerPort: 6379}
+          {{- if .Values.maintenance }}
+          readinessProbe:
+            exec: {command: ["false"]}
+          {{- else }}
           {{- if $wait }}
           # The update of a Parallel set stops this pod even if another one is down. Wait until the others are a majority.
           lifecycle:
@@ -91,6 +146,7 @@ spec:
           startupProbe:
             exec: {command: [health-check.sh, alive]}
             periodSeconds: 2
+            timeoutSeconds: 3
             failureThreshold: 150
           livenessProbe:
             exec: {command: [health-check.sh, alive]}
@@ -101,6 +157,7 @@ spec:
             exec: {command: [health-check.sh, ready]}
             periodSeconds: 5
             timeoutSeconds: 3
+          {{- end }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
@@ -109,6 +166,34 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+            {{- if $tls.secret }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+            {{- if or $backup.claim $backup.program }}
+            - {name: backup, mountPath: /backup}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: tmp
+          {{- .Values.tmpVolume | default (dict "emptyDir" dict) | toYaml | nindent 10 }}
+        {{- with $tls.secret }}
+        - name: tls
+          secret: {secretName: {{ . | quote }}, defaultMode: 0440}
+        {{- end }}
+        {{- with $backup.claim }}
+        - name: backup
+          persistentVolumeClaim: {claimName: {{ . | quote }}}
+        {{- end }}
+        {{- with $backup.program }}
+        - name: backup
+          configMap: {name: {{ . | quote }}, defaultMode: 0555}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

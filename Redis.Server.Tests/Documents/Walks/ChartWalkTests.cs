@@ -1,0 +1,167 @@
+using System.Runtime.Versioning;
+using NUnit.Framework;
+using Redis.Server.Tests.Releases;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Tests.Documents.Walks;
+
+/// <summary>Follows docs/kubernetes.md with the chart's pods as processes.</summary>
+[TestFixture]
+[UnsupportedOSPlatform("windows")]
+[Category("Long")]
+internal sealed class ChartWalkTests
+{
+    private const string Cli = "redis-cli $REDISCLI_ARGS";
+
+    [Test]
+    public async Task OverIPv6_APasswordIsAddedAndChanged_PodByPod()
+    {
+        if (!System.Net.Sockets.Socket.OSSupportsIPv6)
+            Assert.Ignore("This system has no IPv6.");
+        using Machines machines = await Machines.StartAsync(3, i => $"fd00:7::{i}", i => [HostOf(i)]);
+        ChartRelease release = new(machines);
+        await InstallAsync(release, "clusterName=production");
+        foreach (string password in (string[])["first-secret", "second-secret \"$ä\\"])
+        {
+            release.Put("login", "password", password);
+            await release.UpgradeAsync("passwordSecret=login");
+            await release.RollAsync();
+            await release.ExpectAsync(1, $"{Cli} GET key", "kept");
+            Assert.That(await machines.TypeAsync(1, "redis-cli GET key"), Does.StartWith("NOAUTH"));
+        }
+
+        Assert.That(await machines.TypeAsync(1, "redis-cli AUTH first-secret"), Does.StartWith("WRONGPASS"));
+        Assert.That(await machines.TypeAsync(1, "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"),
+            Does.Contain("--raft.bootstrap").And.Not.Match("-secret|requirepass|cluster-password"));
+    }
+
+    [Test]
+    public async Task ANodeRemovedWhileDown_JoinsInItsNextPod_AndOneRemovedWhileReadyStaysOut()
+    {
+        using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
+        ChartRelease release = new(machines);
+        await InstallAsync(release, "bootstrapReplicas=2");
+        async Task<string> RemovalAsync() =>
+            $"{Cli} -c RAFT.NODE REMOVE {new RaftInfo(await release.ExecAsync(2, $"{Cli} INFO raft")).NodeId}";
+
+        string removal = await RemovalAsync();
+        await ApplyAsync(release, "replicas=2");
+        await release.ExpectAsync(0, removal, "OK");
+        await ApplyAsync(release, "replicas=3");
+        await release.ExpectAsync(2, $"{Cli} GET key", "kept");
+
+        await ApplyAsync(release, "replicas=2");
+        await ApplyAsync(release, "replicas=3");
+        await release.ExpectAsync(0, await RemovalAsync(), "OK");
+        await machines.EndAsync(3);
+        await release.StartContainerAsync(2);
+        await release.ExpectAsync(2, "health-check.sh ready", "starting removed");
+    }
+
+    [Test]
+    public async Task WithTlsAndAPassword_LostVolumesAreRestored_AndALostMajorityIsRecovered()
+    {
+        using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
+        using TestAuthority authority = new("chart");
+        (string certificate, string key) = authority.IssueFiles("node");
+        ChartRelease release = new(machines);
+        release.Put("redis-tls", "tls.crt", await File.ReadAllTextAsync(certificate));
+        release.Put("redis-tls", "tls.key", await File.ReadAllTextAsync(key));
+        release.Put("redis-tls", "ca.crt", await File.ReadAllTextAsync(authority.CaFile));
+        release.Put("login", "password", "secret");
+        await InstallAsync(release, "passwordSecret=login");
+
+        await Assert.ThatAsync(() => release.UpgradeAsync("tls.secret=redis-tls"),
+            Throws.InvalidOperationException.With.Message.Contains("updateStrategy=OnDelete"));
+        await release.UpgradeAsync("tls.secret=redis-tls,updateStrategy=OnDelete");
+        await release.UpgradeAsync("updateStrategy=RollingUpdate,backup.claim=b,extraArgs={--backup-archive-every,1}");
+        await release.RecreateAllAsync();
+        await release.ReadyAsync();
+        Assert.That(await machines.TypeAsync(1, "redis-cli RAFT.HEALTH"), Does.Not.Contain("ready"), "only TLS");
+        Assert.That(await FollowAsync(release, "Install", 0), Does.Contain($"{HostOf(2)}:6379"));
+        await release.ExpectAsync(0, "health-check.sh can-stop", "2 of the 2 other voters are ready");
+        await release.ExpectAsync(0, "entrypoint.sh backup 127.0.0.1:6379 --to /backup", "written and checked");
+        await release.ExpectAsync(0, $"{Cli} SET later archived", "OK");
+        await release.ExpectAsync(0, "entrypoint.sh backup log --from /backup", "SET later");
+
+        await release.RecreateAllAsync(0, 1, 2);
+        await release.ReadyAsync();
+        Assert.That(await FollowAsync(release, "Back up and restore", 0), Does.Contain("restored in"));
+        await release.ExpectAsync(2, $"{Cli} MGET key later", "kept\narchived");
+
+        await release.UpgradeAsync("maintenance=true");
+        await release.RecreateAllAsync(0, 1);
+        Assert.That(await FollowAsync(release, "Recover from a lost majority", 2), Does.Contain("Recovered"));
+        await release.UpgradeAsync("maintenance=false");
+        await release.RecreateAllAsync();
+        await release.ReadyAsync();
+        await release.ExpectAsync(0, $"{Cli} MGET key later", "kept\narchived");
+    }
+
+    [Test]
+    public async Task AStorageProgram_GetsItsVariableAndItsVolume()
+    {
+        using Machines machines = await Machines.StartAsync(1, i => $"10.0.0.{i}", i => [HostOf(i)]);
+        ChartRelease release = new(machines);
+        release.Put("login", "password", "secret");
+        release.Put("nodes", "password", "another");
+        release.Put("program", "store", """
+            #!/bin/sh
+            cd "${BACKUP_PLACE:?}" || exit
+            case $1 in put) cat > "$2" ;; get) cat "$2" ;; list) ls ;; delete) rm "$2" ;; esac
+            """);
+        await InstallAsync(release, "replicas=1,bootstrapReplicas=1,passwordSecret=login,nodeSecret=nodes,"
+            + "backup.program=program,backup.every=1,extraEnv[0].name=BACKUP_PLACE,extraEnv[0].value=/far,"
+            + "extraVolumes[0].name=far,extraVolumes[0].persistentVolumeClaim.claimName=far,"
+            + "extraVolumeMounts[0].name=far,extraVolumeMounts[0].mountPath=/far");
+        await release.ExpectAsync(0, "ls /far", ".tar\n");
+        await release.ExpectAsync(0, "entrypoint.sh backup list --from /backup/store", ".tar");
+    }
+
+    [Test]
+    public async Task TheChartOf030_WithAPassword_UpgradesPodByPod()
+    {
+        using Machines machines =
+            await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i), $"redis-raft-{i - 1}.redis-raft"]);
+        ChartRelease release = new(machines);
+        (string, string) current = (release.Program, release.Deploy);
+        release.Program = await ReleaseBuild.ServerAsync("b567e63b");
+        string sources = Machines.Quoted(SourceTree.Root);
+        await machines.TypeAsync(1, $"git -C {sources} archive b567e63b docs/deploy | tar --no-same-owner -xC $ROOT");
+        release.Deploy = Path.Combine(machines.Root, "docs", "deploy");
+        release.Put("login", "password", "secret");
+        await InstallAsync(release, "passwordSecret=login");
+
+        (release.Program, release.Deploy) = current;
+        await release.UpgradeAsync("tls=null,backup=null,tmpVolume=null"); // as --reuse-values leaves them
+        await release.RollAsync();
+
+        foreach (int pod in (int[])[0, 1, 2])
+        {
+            await release.ExpectAsync(pod, $"{Cli} GET key", "kept");
+            await release.ExpectAsync(pod, $"{Cli} CLUSTER NODES", $"{HostOf(pod + 1)}:6379");
+        }
+    }
+
+    /// <summary>The name of a machine's pod that resolves in every namespace.</summary>
+    private static string HostOf(int machine) => $"redis-raft-{machine - 1}.redis-raft.{ChartRelease.Namespace}.svc";
+
+    private static async Task InstallAsync(ChartRelease release, string values)
+    {
+        await ApplyAsync(release, values);
+        await release.ExpectAsync(0, $"{Cli} SET key kept", "OK");
+    }
+
+    private static async Task ApplyAsync(ChartRelease release, string values)
+    {
+        await release.UpgradeAsync(values);
+        await release.ScaleAsync();
+        await release.ReadyAsync();
+    }
+
+    private static Task<string> FollowAsync(ChartRelease release, string section, int pod)
+    {
+        string exec = $"kubectl exec redis-raft-{pod} -- ";
+        return release.ExecAsync(pod, Page.Read("docs", "kubernetes.md").Find(section, exec).Command[exec.Length..]);
+    }
+}
