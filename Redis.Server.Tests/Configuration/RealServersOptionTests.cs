@@ -11,7 +11,8 @@ internal sealed partial class RealServersOptionTests
 {
     // RealRedis sets them, except the last two, whose defaults here describe the Raft log.
     private static readonly string[] Set =
-        ["port", "bind", "dir", "logfile", "repl-backlog-size", "repl-diskless-sync-delay", "appendonly", "appendfsync"];
+        ["port", "bind", "dir", "logfile", "repl-backlog-size", "repl-diskless-sync-delay", "appendonly",
+            "appendfsync"];
 
     // A probe of these would lock the test out.
     private static readonly string[] NotProbed = ["requirepass", "bind", "port", "tls-port", "rdma-bind"];

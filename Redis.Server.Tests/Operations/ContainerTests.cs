@@ -142,15 +142,15 @@ internal sealed class ContainerTests
         Assert.That(output, Does.Contain($"no password for requirepass in {file}"));
     }
 
-    [TestCase("# protected-mode yes\n", "--raft.standalone yes --protected-mode no")]
-    [TestCase("protected-mode yes\n", "--raft.standalone yes")]
-    public async Task InPlaceOfRedis_ProtectedModeIsOff_UnlessTheFileSetsIt(string content, string options)
+    [TestCase("# protected-mode yes\n", "--dir /data --raft.standalone yes --protected-mode no")]
+    [TestCase("\uFEFFprotected-mode yes\r\ndir /elsewhere\r\n", "--raft.standalone yes")]
+    public async Task InPlaceOfRedis_TheFileOverridesTheImagesDefaults(string content, string options)
     {
         Fake("redis-raft-server", "echo \"$@\"");
         string file = Path.Combine(_root, "redis.conf");
         await File.WriteAllTextAsync(file, content);
         (_, string output) = await InstalledProgram.RunAsync(Shell(EntryPoint, file, ("RAFT_STANDALONE", "yes")));
-        Assert.That(output.Trim(), Is.EqualTo($"{file} --dir /data {options}"));
+        Assert.That(output.Trim(), Is.EqualTo($"{file} {options}"));
     }
 
     [Test]

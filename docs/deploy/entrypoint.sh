@@ -83,12 +83,18 @@ case "$name" in
     *.*) export REDIS_RAFT_HOST="$name" ;;
 esac
 
+# Whether the configuration file, or one that it includes, may set this option.
+file_sets() { tr -d '\000' < "$file" | LC_ALL=C grep -aqiE "^[^#a-z]*($1|include)[[:space:]]"; }
+
+dir=$data
 if [ -z "$file" ]; then
     set -- --protected-mode no "$@"
-elif [ -n "${RAFT_STANDALONE:-}" ] && ! tr -d '\000' < "$file" | grep -aqiE '^[^#]*(protected-mode|include)'; then
-    set -- --protected-mode no "$@"
+elif [ -n "${RAFT_STANDALONE:-}" ]; then
+    # The file means what it did in Redis's image, whose working directory is /data too.
+    file_sets protected-mode || set -- --protected-mode no "$@"
+    if file_sets dir; then dir=; fi
 fi
-set -- ${file:+"$file"} --dir "$data" ${PORT:+--port "$PORT"} ${RAFT_ADDR:+--raft.addr "$RAFT_ADDR"} \
+set -- ${file:+"$file"} ${dir:+--dir "$dir"} ${PORT:+--port "$PORT"} ${RAFT_ADDR:+--raft.addr "$RAFT_ADDR"} \
     ${RAFT_STANDALONE:+--raft.standalone "$RAFT_STANDALONE"} "$@"
 
 # Passwords go through standard input, because every user of the machine can read a command line.
