@@ -82,6 +82,15 @@ internal sealed class CleanStopTests
             Assert.That(_cluster[1].Warnings, Has.Some.Contains("shutdown-timeout"));
     }
 
+    [Test]
+    public void ARequestAfterRaftHasStopped_IsNotToldThatThereIsNoCluster([Values("GET k", "SET k v")] string request)
+    {
+        _cluster = SimulatedCluster.Start();
+        _cluster[1].Post(_cluster[1].Server.Host.Consensus.Stop);
+        _cluster.RunFor(1);
+        Assert.That(_cluster[1].Call(request), Does.StartWith("-CLUSTERDOWN"));
+    }
+
     private void AssertNoJobIsLost(string pop, int workersAt, int[] stopping, Action stop)
     {
         List<string> received = [], acknowledged = [];

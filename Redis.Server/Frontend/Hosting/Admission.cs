@@ -100,6 +100,7 @@ internal sealed class Admission
         {
             NodeState.Joining => JoiningNow,
             NodeState.Loading => LoadingData,
+            NodeState.Up => NoLeader, // Raft has stopped, and the process is about to end
             _ => NoCluster,
         };
     }
