@@ -59,6 +59,47 @@ internal sealed class ReservationTests
     }
 
     [Test]
+    public void WorkersOfOneNode_AreAnsweredInTheOrderOfTheirRequests()
+    {
+        _cluster = SimulatedCluster.Start(new ClusterSettings { NetworkLatency = TimeSpan.Zero });
+        List<string> received = [];
+        for (int i = 0; i < 3; i++)
+            Block(2, Pop).Received = reply => received.Add(reply.Elements[1].AsString);
+
+        _cluster[1].Call(Push);
+        _cluster.RunUntil(() => received.Count == 3);
+        Assert.That(received, Is.EqualTo(["a", "b", "3"]));
+    }
+
+    [Test]
+    public void ClaimsAndSubscriptions_DoNotCountAsChanges()
+    {
+        Start();
+        for (int round = 0; round < 2; round++)
+        {
+            _cluster[1].Compact();
+            _cluster[3].Connect().Call("SUBSCRIBE news");
+            SimulatedClient worker = Block(2, Pop);
+            _cluster[1].Call("RPUSH jobs a");
+            Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+            Assert.That(_cluster[1].Call("INFO persistence"), Does.Contain("rdb_changes_since_last_save:2\r"));
+        }
+    }
+
+    [Test]
+    public void AboveMaxmemory_AFollowerStillClaims()
+    {
+        Start();
+        _cluster[1].Connect().Pipeline("RPUSH staged a", "SETRANGE big 900000 v", "CONFIG SET maxmemory 1");
+        _cluster.RunFor(200);
+        SimulatedClient worker = Block(2, Pop);
+
+        Assert.That(_cluster[1].Call(Push), Does.StartWith("-OOM"));
+        Assert.That(_cluster[1].Call("RENAME staged jobs"), Is.EqualTo("OK"));
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
     public void AServedClient_NeitherTimesOutNorCanBeUnblocked()
     {
         Start();

@@ -57,6 +57,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     /// <summary>The number of this node's clients that are in a blocking command.</summary>
     public int BlockedClients => Blocked.Count;
 
+    public long BookkeepingEntries => _runner.BookkeepingEntries;
+
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || ScriptAnswers.IsStale;
 
     /// <summary>
@@ -118,6 +120,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
     public bool Unblock(RequestStream stream, UnblockReason reason) => Blocked.Unblock(stream, reason);
 
+    /// <summary>Called on the apply thread when a snapshot of the present state begins.</summary>
+    public void OnSnapshotCaptured() => _runner.BookkeepingEntries = 0;
+
     /// <summary>
     /// Called when a snapshot has replaced the state, either on the apply thread or before the loop runs its first work
     /// item.
@@ -125,6 +130,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     public void OnSnapshotInstalled(RaftSnapshot snapshot)
     {
         _context.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
+        _runner.BookkeepingEntries = 0;
         ScriptAnswers.Resume(isStateComplete: true);
         _context.Observe(snapshot.Configuration);
     }

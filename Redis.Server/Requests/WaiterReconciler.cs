@@ -153,6 +153,10 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, Consensus cons
             }
         }
 
+        // Clients are answered in the order in which they were served, whereas releases must stay newest first.
+        if (items.Count > 1)
+            items = [.. items.Where(item => item.IsClaimed).Reverse(), .. items.Where(item => !item.IsClaimed)];
+
         long term = applyLoop.LastApplied.Term;
         if (items.Count > 0 && consensus.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
             items.ForEach(item => _beingClaimed.Add(item.Waiter));

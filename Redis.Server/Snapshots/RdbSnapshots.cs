@@ -48,6 +48,7 @@ internal sealed class RdbSnapshots(
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
         RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));
         SnapshotView view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
+        applyLoop.OnSnapshotCaptured();
         return new SnapshotCapture(file => Write(view, sink, keys, file), IsConcurrent: true, Release: view.Dispose);
     }
 

@@ -52,6 +52,9 @@ internal sealed class CommandRunner(
     /// </summary>
     public bool IsUndecided { get; private set; }
 
+    /// <summary>Counts the applied claims and reports of subscribers, for INFO. It is not replicated state.</summary>
+    public long BookkeepingEntries { get; set; }
+
     /// <summary>
     /// Whether the prepared payload calls a function that may write, according to the currently loaded libraries.
     /// </summary>
@@ -323,6 +326,7 @@ internal sealed class CommandRunner(
 
                     break;
                 case EntryPayload.Claim:
+                    BookkeepingEntries++;
                     ClaimPayload.Apply(payload, context);
                     break;
                 // A node has left or restarted. Drop the blocked commands that came from its ended sessions. A session
@@ -347,6 +351,7 @@ internal sealed class CommandRunner(
                     context.VersionRaised?.Invoke();
                     break;
                 case byte kind when context.EntryKinds.TryGetValue(kind, out EntryKind? added):
+                    BookkeepingEntries += kind == EntryPayload.Subscribers ? 1 : 0;
                     added.Apply(payload);
                     break;
                 default:

@@ -27,6 +27,9 @@ internal interface IApplyLoop
     /// <summary>The blocked commands of this node's clients. Apply thread only.</summary>
     BlockedRequests Blocked { get; }
 
+    /// <summary>The claims and reports of subscribers since a snapshot last began. Apply thread only.</summary>
+    long BookkeepingEntries { get; }
+
     /// <summary>How often work was moved from a network thread to the loop's dedicated thread. Thread-safe.</summary>
     long HandOverCount { get; }
 
