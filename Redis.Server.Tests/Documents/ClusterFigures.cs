@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Benchmarks.Measuring;
 
 namespace Redis.Server.Tests.Documents;
@@ -10,7 +9,7 @@ namespace Redis.Server.Tests.Documents;
 /// Generates the ClusterBenchmark results in docs/performance.md from the figures of a run, which are their only
 /// source.
 /// </summary>
-internal static partial class ClusterFigures
+internal static class ClusterFigures
 {
     public const string Begin = "<!-- From cluster-benchmark.json, by the tests with REWRITE_DOCS=1. -->";
     public const string End = "<!-- So far from cluster-benchmark.json. -->";
@@ -25,12 +24,15 @@ internal static partial class ClusterFigures
             {Begin}
             Medians of {root.GetProperty("rounds").GetInt32()} interleaved rounds, Redis {root.GetProperty("redis").GetString()}, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
 
-            | load | one redis-server, requests/s | three nodes, requests/s | ratio | ratio to a minimal replication loop | three etcd nodes, requests/s | CPU time per request, µs: redis-server, leader | ratio |
-            |---|---|---|---|---|---|---|---|
+            | load | one redis-server, requests/s | three nodes, requests/s | ratio to redis-server | ratio to a minimal replication loop | three etcd nodes, requests/s |
+            |---|---|---|---|---|---|
 
             """);
+        StringBuilder cpu = new("\n| CPU time per request | redis-server, µs | leader, µs | ratio |\n");
+        cpu.Append("|---|---|---|---|\n");
         foreach (JsonElement load in root.GetProperty("loads").EnumerateArray())
         {
+            string label = LoadLabel.Of(load.GetProperty("name").GetString()!);
             string share = load.GetProperty("shareOfLimit") is { ValueKind: JsonValueKind.Number } number
                 ? number.GetDouble().ToString("F2", CultureInfo.InvariantCulture) : "";
             string etcd = load.GetProperty("etcd").GetArrayLength() > 0
@@ -38,9 +40,11 @@ internal static partial class ClusterFigures
             double redis = Median(load, "yardstick", "CpuMicroseconds");
             double leader = Median(load, "cluster", "CpuMicroseconds");
             text.Append(CultureInfo.InvariantCulture,
-                $"| {Words(load.GetProperty("name").GetString()!)} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} | {etcd} | {redis:F1}, {leader:F1} | {leader / redis:F2} |\n");
+                $"| {label} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {load.GetProperty("ratio").GetDouble():F2} | {share} | {etcd} |\n");
+            cpu.Append(CultureInfo.InvariantCulture, $"| {label} | {redis:F1} | {leader:F1} | {leader / redis:F2} |\n");
         }
 
+        text.Append(cpu);
         text.Append("\n| load at a fixed rate | server | requests/s | p50, ms | p99, ms | p99.9, ms |\n");
         text.Append("|---|---|---|---|---|---|\n");
         foreach (JsonElement row in root.GetProperty("openLoop").EnumerateArray()
@@ -61,17 +65,10 @@ internal static partial class ClusterFigures
         using JsonDocument report = JsonDocument.Parse(json);
         return [.. report.RootElement.GetProperty("loads").EnumerateArray()
             .Where(load => load.GetProperty("goal").ValueKind == JsonValueKind.Number).SelectMany(load => (string[])[
-            load.GetProperty("name").GetString()!,
+            LoadLabel.Of(load.GetProperty("name").GetString()!),
             string.Create(CultureInfo.InvariantCulture, $"{load.GetProperty("ratio").GetDouble():F2}")])];
     }
 
     private static double Median(JsonElement load, string target, string figure = "PerSecond") =>
         Medians.Of(load.GetProperty(target).EnumerateArray().Select(round => round.GetProperty(figure).GetDouble()));
-
-    /// <summary>Turns "SET c=50 P=16" into a readable label.</summary>
-    private static string Words(string name) => Name().Replace(name, match =>
-        $"{match.Groups[1].Value}, {match.Groups[2].Value} client{(match.Groups[2].Value == "1" ? "" : "s")}{(match.Groups[3].Value == "1" ? "" : $", {match.Groups[3].Value} pipelined")}");
-
-    [GeneratedRegex(@"^(\w+) c=(\d+) P=(\d+)")]
-    private static partial Regex Name();
 }

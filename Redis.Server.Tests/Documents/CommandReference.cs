@@ -41,6 +41,7 @@ internal static class CommandReference
 
     private static readonly Dictionary<string, string> Remarks = new()
     {
+        ["acl"] = "Without `aclfile`, `SETUSER` and `DELUSER` are writes: they go through the log.",
         ["client"] = "`PAUSE ms WRITE` affects one node: writes that come through other nodes are still applied, and keys expire.",
         ["xadd"] = "`*` takes the cluster's time, and never an id below the last one.",
         ["flushall"] = Frees,
@@ -56,9 +57,9 @@ internal static class CommandReference
         ["psync"] = Feeds,
         ["sync"] = Feeds,
         ["replconf"] = Feeds,
-        ["restore"] = "RDB versions up to 14, and Valkey 9's.",
+        ["restore"] = "RDB versions up to 15, and Valkey 9's.",
         ["migrate"] =
-            "Takes keys to the [group](deployment.md#several-groups) that takes their slot over. Host, port, database and timeout mean nothing.",
+            "Takes keys to the [group](sharding.md) that takes their slot over. Host, port, database and timeout mean nothing.",
     };
 
     /// <summary>The generated chapter, markers included.</summary>

@@ -7,7 +7,7 @@ namespace Benchmarks.ClusterBenchmark;
 internal static class RatioChart
 {
     private const int Width = 720;
-    private const int Left = 150;
+    private const int Left = 210;
     private const int Row = 30;
     private const int Top = 50;
     private const double Unit = 300;
@@ -25,7 +25,7 @@ internal static class RatioChart
         for (int i = 0; i < rows.Length; i++)
         {
             double y = Top + (i * Row);
-            svg.Word(Left - 10, y + 14, rows[i].Load, "end");
+            svg.Word(Left - 10, y + 14, LoadLabel.Of(rows[i].Load), "end");
             svg.Bar(Left, y, Unit * rows[i].Ratio, 18, Svg.Accent);
             svg.Word(Width - 10, y + 14, string.Create(CultureInfo.InvariantCulture, $"{rows[i].Ratio:F2}"), "end");
         }

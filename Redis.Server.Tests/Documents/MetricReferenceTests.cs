@@ -1,0 +1,84 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.Metrics;
+using System.Text.RegularExpressions;
+using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Documents;
+
+/// <summary>docs/metrics.md describes every metric and every field of INFO raft, and no others.</summary>
+internal sealed partial class MetricReferenceTests
+{
+    private const string Begin = "<!-- The table of metrics is generated: run the tests with REWRITE_DOCS=1. -->\n";
+    private const string End = "<!-- The end of the table of metrics. -->";
+
+    private static string PagePath => SourceTree.PathOf("docs", "metrics.md");
+
+    private static string PageText => File.ReadAllText(PagePath).ReplaceLineEndings("\n");
+
+    /// <summary>With REWRITE_DOCS=1 in the environment the table is regenerated.</summary>
+    [Test]
+    public void TheTableOfMetrics_MatchesTheInstrumentsOfANode()
+    {
+        ConcurrentQueue<Instrument> published = new();
+        using MeterListener listener = new() { InstrumentPublished = (instrument, _) => published.Enqueue(instrument) };
+        listener.Start();
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+
+        // The listener also sees the nodes of concurrent tests, which have the same instruments.
+        IEnumerable<string> rows = published.Where(instrument => instrument.Meter.Name == "RedisOnRaft")
+            .Select(Row).Distinct().Order(StringComparer.Ordinal);
+        string page = PageText;
+        string expected = page[..page.IndexOf(Begin, StringComparison.Ordinal)] + Begin
+            + "| metric | type | meaning |\n|---|---|---|\n" + string.Concat(rows)
+            + page[page.IndexOf(End, StringComparison.Ordinal)..];
+        if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
+            File.WriteAllText(PagePath, expected);
+
+        Assert.That(PageText, Is.EqualTo(expected),
+            "Run the tests once with REWRITE_DOCS=1 and commit docs/metrics.md.");
+    }
+
+    [Test]
+    public void TheTablesOfInfoRaft_HaveEveryField()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 2 });
+        IEnumerable<string> replied = Names(RepliedField(), cluster.Leader.Call("INFO raft"));
+
+        // A healthy node omits some fields, such as the warnings, so the sources are searched as well.
+        IEnumerable<string> written = Directory
+            .GetFiles(SourceTree.PathOf("Redis.Server"), "*.cs", SearchOption.AllDirectories)
+            .SelectMany(file => Names(
+                Path.GetFileName(file) == "RaftInfoSection.cs" ? SectionField() : AddedField(),
+                File.ReadAllText(file)));
+
+        Assert.That(Names(DocumentedField(), PageText.Split("\n## INFO raft\n")[1]),
+            Is.EquivalentTo(replied.Union(written)), "Give each field one row in docs/metrics.md.");
+    }
+
+    private static string Row(Instrument instrument)
+    {
+        (string type, string suffix) = instrument switch
+        {
+            Histogram<double> => ("histogram", ""),
+            ObservableCounter<double> or ObservableCounter<long> => ("counter", "_total"),
+            _ => ("gauge", ""),
+        };
+        return $"| `{instrument.Name.Replace('.', '_')}{suffix}` | {type} | {instrument.Description} |\n";
+    }
+
+    private static IEnumerable<string> Names(Regex pattern, string text) =>
+        pattern.Matches(text).Select(match => match.Groups["name"].Value);
+
+    [GeneratedRegex(@"raft_(?<name>\w+):")]
+    private static partial Regex RepliedField();
+
+    [GeneratedRegex(@"\bField\(text, ""(?<name>\w+)""")]
+    private static partial Regex SectionField();
+
+    [GeneratedRegex(@" \(""raft_(?<name>\w+)"", |\$""raft_(?<name>\w+):")]
+    private static partial Regex AddedField();
+
+    [GeneratedRegex(@"^\| `raft_(?<name>\w+)`", RegexOptions.Multiline)]
+    private static partial Regex DocumentedField();
+}
