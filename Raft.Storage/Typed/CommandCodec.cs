@@ -1,4 +1,5 @@
 using System.Runtime.Serialization;
+using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
@@ -24,7 +25,8 @@ internal static class TypedEntry
 
 /// <summary>Turns commands into entries that every member reads alike, and back.</summary>
 /// <param name="plain">The program's serializer.</param>
-internal sealed class CommandCodec<TCommand>(IRaftSerializer plain)
+/// <param name="logger">Gets the warnings about members that arrive in another form.</param>
+internal sealed class CommandCodec<TCommand>(IRaftSerializer plain, Func<ILogger> logger)
 {
     private readonly ValueCodec<TCommand> _codec = new(plain);
 
@@ -32,14 +34,14 @@ internal sealed class CommandCodec<TCommand>(IRaftSerializer plain)
     public byte[] Encode(TCommand command, NodeMember member)
     {
         ArgumentNullException.ThrowIfNull(command);
-        byte[] entry = _codec.Encode(command, [TypedEntry.Command]);
+        byte[] entry = _codec.Encode(command, [TypedEntry.Command], ValueAspects.Proposal, logger());
         if (member.Protocol.Required >= NodeCodec.TypedVersion)
             return entry;
 
         // A new cluster is about to agree on the protocol, and holds the entry back until then.
         bool isBlocked = member.IsUpgradeBlocked(NodeCodec.TypedVersion);
-        ValueAspects aspects = isBlocked ? ValueAspects.Comparers : ValueAspects.Value;
-        return TryEncodePlain(command, aspects, out string? loss) ?? (isBlocked
+        ValueAspects aspects = isBlocked ? ValueAspects.Comparers | ValueAspects.ContentOnly : ValueAspects.Value;
+        return TryEncodePlain(command, aspects, logger(), out string? loss) ?? (isBlocked
             ? throw new SerializationException(
                 $"Release 0.3.0 would lose a part of the command: {loss} It is accepted as it is once all members are "
                 + $"upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.")
@@ -49,8 +51,9 @@ internal sealed class CommandCodec<TCommand>(IRaftSerializer plain)
     /// <summary>Serializes a timer's command; if possible as release 0.3.0 does, since digests include it.</summary>
     public byte[] EncodeTimer(TCommand command, out string? loss)
     {
-        byte[] bytes = TryEncodePlain(command, ValueAspects.Value, out _)?[1..] ?? _codec.Serializer.ToBytes(command);
-        loss = _codec.FindLoss(command, _codec.Serializer, new MemoryStream(bytes), ValueAspects.Value);
+        byte[] bytes = TryEncodePlain(command, ValueAspects.Proposal, warnings: null, out _)?[1..]
+            ?? _codec.Serializer.ToBytes(command);
+        loss = _codec.FindLoss(command, _codec.Serializer, new MemoryStream(bytes), ValueAspects.Proposal, logger());
         return bytes;
     }
 
@@ -75,12 +78,12 @@ internal sealed class CommandCodec<TCommand>(IRaftSerializer plain)
         }
     }
 
-    private byte[]? TryEncodePlain(TCommand command, ValueAspects aspects, out string? loss)
+    private byte[]? TryEncodePlain(TCommand command, ValueAspects aspects, ILogger? warnings, out string? loss)
     {
         try
         {
             byte[] entry = plain.ToBytes(command, [TypedEntry.PlainCommand]);
-            loss = _codec.FindLoss(command, plain, new MemoryStream(entry, 1, entry.Length - 1), aspects);
+            loss = _codec.FindLoss(command, plain, new MemoryStream(entry, 1, entry.Length - 1), aspects, warnings);
             return loss is null ? entry : null;
         }
         catch (Exception exception) when (

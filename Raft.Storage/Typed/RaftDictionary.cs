@@ -193,7 +193,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
         try
         {
-            return Node.ProposeEntryAsync(_values.Encode(value, header), token: null, cancellation);
+            byte[] entry = _values.Encode(value, header, ValueAspects.Proposal, Node.Logger);
+            return Node.ProposeEntryAsync(entry, token: null, cancellation);
         }
         catch (SerializationException exception)
         {

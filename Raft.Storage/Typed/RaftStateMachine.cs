@@ -66,7 +66,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         _serializer = serializer;
         _states = new ValueCodec<TState>(serializer, initial);
         _verifier = new StateVerifier<TState>(_states, () => IsStateImmutable, () => Logger);
-        _commands = new CommandCodec<TCommand>(serializer);
+        _commands = new CommandCodec<TCommand>(serializer, () => Logger);
         _results = new ResultCodec<TResult>(serializer, () => Logger);
     }
 

@@ -84,7 +84,7 @@ internal sealed class StateVerifier<TState>(ValueCodec<TState> codec, Func<bool>
         }
 
         written.Position = 0;
-        return codec.FindLoss(state, codec.Serializer, written, Aspects);
+        return codec.FindLoss(state, codec.Serializer, written, Aspects, logger());
     }
 
     private string? Report(string? loss)

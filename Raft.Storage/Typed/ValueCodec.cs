@@ -1,4 +1,5 @@
 using System.Runtime.Serialization;
+using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
@@ -23,24 +24,27 @@ internal sealed class ValueCodec<T>
 
     /// <summary>Returns the header, followed by the serialized value.</summary>
     /// <exception cref="SerializationException">The value would not be read back as it is.</exception>
-    public byte[] Encode(T value, ReadOnlySpan<byte> header = default)
+    public byte[] Encode(
+        T value, ReadOnlySpan<byte> header = default, ValueAspects aspects = ValueAspects.Value, ILogger? logger = null)
     {
         byte[] bytes = Serializer.ToBytes(value, header);
         using MemoryStream written = new(bytes, header.Length, bytes.Length - header.Length, writable: false);
-        return FindLoss(value, Serializer, written, ValueAspects.Value) is { } loss
+        return FindLoss(value, Serializer, written, aspects, logger) is { } loss
             ? throw new SerializationException($"The value cannot be stored: {loss}") : bytes;
     }
 
     public T Decode(ReadOnlyMemory<byte> bytes) => Serializer.FromBytes<T>(bytes);
 
     /// <summary>Reads a value back, and describes what it has lost; null if nothing.</summary>
-    public string? FindLoss(T value, IRaftSerializer reader, Stream written, ValueAspects aspects)
+    public string? FindLoss(
+        T value, IRaftSerializer reader, Stream written, ValueAspects aspects, ILogger? logger = null)
     {
         try
         {
             T copy = reader.Deserialize<T>(written);
             return copy is null && value is not null
-                ? $"{typeof(T).DisplayName()} is read back as null." : Json?.FindDifference(value, copy, aspects);
+                ? $"{typeof(T).DisplayName()} is read back as null."
+                : Json?.FindDifference(value, copy, aspects, logger);
         }
         catch (Exception exception)
         {

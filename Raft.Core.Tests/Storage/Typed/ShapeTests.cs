@@ -95,6 +95,9 @@ public sealed class ShapeTests(bool isGenerated, bool isNative)
     [TestCase("Items.*initializer", TypeArgs = [typeof(InnerComparer)])]
     [TestCase("_waiting.*public property", TypeArgs = [typeof(PrivateObjects)])]
     [TestCase("_waiting.*by a key", TypeArgs = [typeof(ChosenObjects)])]
+    [TestCase("_current.*by a key", TypeArgs = [typeof(ChosenObject)])]
+    [TestCase("_policy.*JsonIgnore", TypeArgs = [typeof(LatePolicy)])]
+    [TestCase("_due.*JsonIgnore", TypeArgs = [typeof(LateQueue)])]
     [TestCase("Items.Owner.*in a class", TypeArgs = [typeof(ListWithProperty)])]
     [TestCase("Items.*surrogate", TypeArgs = [typeof(SplitSurrogate)])]
     public async Task AValueThatWouldChange_FailsTheSnapshotAndTheTestCluster<T>(string memberAndCure)

@@ -348,6 +348,40 @@ internal static partial class Shapes
         public string Show() => Join(_waiting);
     }
 
+    internal sealed class ChosenObject : IShape
+    {
+        private Account? _current;
+        public List<Account> Items { get; set; } = [new()];
+        public void Add(int number) => _current = Items[0];
+        public string Show() => $"{_current}";
+    }
+
+    internal sealed class LatePolicy : IShape
+    {
+        private IComparable? _policy;
+        public List<Account> Items { get; set; } = [new()];
+        public void Add(int number) => _policy = number > 0 ? number : "none";
+        public string Show() => $"{_policy}";
+    }
+
+    internal sealed class LateQueue : IShape
+    {
+        private PriorityQueue<int, int>? _due;
+        public List<Account> Items { get; set; } = [new()];
+        public void Add(int number) => (_due ??= new()).Enqueue(number, number);
+        public string Show() => $"{_due?.Count}";
+    }
+
+    internal sealed class DataBesideFlag : IShape
+    {
+        private Account? _best;
+        private bool _isDirty;
+        private int? _last;
+        public List<Account> Items { get; set; } = [new()];
+        public void Add(int number) => (_best, _isDirty, _last) = (Items[0], true, number);
+        public string Show() => $"{_best} {_isDirty} {_last}";
+    }
+
     internal sealed class Tree
     {
         private readonly List<Tree> _children = [];
@@ -444,5 +478,8 @@ internal static partial class Shapes
     [JsonSerializable(typeof(ChosenObjects))]
     [JsonSerializable(typeof(ListWithProperty))]
     [JsonSerializable(typeof(SplitSurrogate))]
+    [JsonSerializable(typeof(ChosenObject))]
+    [JsonSerializable(typeof(LatePolicy))]
+    [JsonSerializable(typeof(LateQueue))]
     internal sealed partial class Generated : JsonSerializerContext;
 }

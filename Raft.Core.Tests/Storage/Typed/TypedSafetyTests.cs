@@ -200,6 +200,41 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
+    public async Task UntypedValuesAndComparers_ArriveWithOneWarning([Values] bool allowsDowngrade)
+    {
+        _options = _options with { AllowDowngrade = allowsDowngrade };
+        TypedMachine<int, Boxed, string> machine = new(0, (_, command) => Shapes.Join(command.Items.Values));
+        await using RaftNode<string> node = await StartAsync(machine);
+        Boxed boxed = new() { Items = new(StringComparer.OrdinalIgnoreCase) { ["a"] = 1, ["b"] = new { X = 2 } } };
+        boxed.Items["c"] = Enumerable.Range(3, 2);
+        boxed.Items["d"] = new SortedSet<string>(StringComparer.Ordinal) { "a", "B" };
+        for (int i = 0; i < 2; i++)
+            Assert.That(await machine.ProposeAsync(boxed), Is.EqualTo("""1,{"X":2},[3,4],["B","a"]"""));
+
+        Assert.That(Log.Lines, Has.One.Match("Boxed.Items.*own type"));
+        Assert.That(Log.Lines, Has.One.Match("Boxed.Items.*comparer"));
+        boxed.Items["a"] = new List<Figure> { new Circle(1) };
+        Assert.That(() => machine.ProposeAsync(boxed), Throws.InstanceOf<SerializationException>());
+    }
+
+    [TestCase("_byPosition", TypeArgs = [typeof(LazyIndex)])]
+    [TestCase("_best", TypeArgs = [typeof(DataBesideFlag)])]
+    [TestCase("_last", TypeArgs = [typeof(DataBesideFlag)])]
+    public async Task APresumedCache_IsNamedInOneWarning<T>(string member)
+        where T : IShape, new()
+    {
+        TypedMachine<T, int, int> machine = new(new T(), (self, number) =>
+        {
+            self.Current.Add(number);
+            return number;
+        });
+        await using RaftNode<int> node = await StartAsync(machine);
+        await machine.ProposeAsync(1);
+        Assert.That(machine.Save, Throws.Nothing);
+        Assert.That(Log.Lines, Has.One.Contains($"{typeof(T).Name}.{member} is not stored"));
+    }
+
+    [Test]
     public async Task ARefusedTimer_IsLogged()
     {
         Counter machine = new(0, (self, command) => command == 1 ? self.Schedule(0) : throw new FormatException());

@@ -267,7 +267,7 @@ internal sealed class JsonContract
             return Equals(current, value);
 
         return !(member.Type.Is(typeof(ImmutableArray<>)) && current.GetHashCode() == 0)
-            && new ValueComparison(_shapes, ValueAspects.MutablePrivateFields)
+            && new ValueComparison(_shapes, ValueAspects.MutablePrivateFields, this)
                 .FindDifference(value, current, member.Type) is null;
     }
 

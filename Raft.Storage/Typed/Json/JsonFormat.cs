@@ -1,8 +1,10 @@
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
+using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage;
 
@@ -11,6 +13,7 @@ internal sealed class JsonFormat : IRaftSerializer
 {
     private readonly Type _type;
     private readonly JsonContract _contract;
+    private readonly ConcurrentDictionary<(Type, string?, string), bool> _warned = new();
 
     /// <param name="json">The program's options.</param>
     /// <param name="type">The type of the state, command, result or value.</param>
@@ -56,8 +59,22 @@ internal sealed class JsonFormat : IRaftSerializer
     }
 
     /// <inheritdoc cref="ValueComparison.FindDifference"/>
-    public string? FindDifference(object? value, object? copy, ValueAspects aspects) =>
-        new ValueComparison(Shapes, aspects).FindDifference(value, copy, _type);
+    /// <remarks>The logger gets one warning for each member whose difference is tolerated.</remarks>
+    public string? FindDifference(object? value, object? copy, ValueAspects aspects, ILogger? logger = null)
+    {
+        ValueComparison comparison = new(Shapes, aspects, _contract);
+        string? difference = comparison.FindDifference(value, copy, _type);
+        if (difference is not null || comparison.Warnings is null || logger?.IsEnabled(LogLevel.Warning) != true)
+            return difference;
+
+        foreach ((Type owner, string? member, string text) in comparison.Warnings)
+        {
+            if (_warned.TryAdd((owner, member, text), true))
+                logger.LogWarning("{Member}{Advice}", owner.DisplayName() + (member is null ? "" : $".{member}"), text);
+        }
+
+        return null;
+    }
 
     /// <summary>Returns an equal value that shares nothing mutable with the given one.</summary>
     /// <exception cref="SerializationException">The copy would differ.</exception>

@@ -73,6 +73,12 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private static bool IsQueue(MemberShape member) =>
         member.Type.Name.Split('`')[0] is "Queue" or "Stack" or "ConcurrentQueue" or "ConcurrentStack";
 
+    // A lookup table can be derived from other members. A chosen object or an order of arrival usually cannot.
+    private static bool RecordsAChoice(MemberShape member) => !IsNamed(member, "cache", "memo", "scratch", "lazy")
+        && (IsQueue(member) || member.Type.Is(typeof(PriorityQueue<,>))
+            || (!member.Type.IsAssignableTo(typeof(System.Collections.IEnumerable))
+                && (member.Kind == MemberKind.Index || member.Type.IsAbstract)));
+
     private static bool HasConstructor(JsonTypeInfo json) => json.CreateObject is not null
         || (json.ConstructorAttributeProvider is ConstructorInfo constructor
             ? json.Properties.Count(property => property.AssociatedParameter is { IsMemberInitializer: false })
@@ -298,6 +304,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private TypeShape Refine(TypeShape outline)
     {
         List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
+        if (!members.Exists(IsValidityFlag))
+            members = members.ConvertAll(member => member with { IsData = RecordsAChoice(member) });
 
         // Beside a cache that is not stored, other private fields may say whether that cache is valid. They must start
         // afresh with it. So none is stored, and all but the obvious flags have to come out the same.
@@ -321,6 +329,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         return outline with
         {
             Members = [.. members.OrderBy(member => (member.Kind != MemberKind.Added, member.IsComputed))],
+            PresumedCaches = [.. outline.Members.ExceptBy(members.Select(kept => kept.JsonName), one => one.JsonName)],
             OmittedFields = [.. outline.OmittedFields.Concat(
                 members.Where(member => member.Kind is MemberKind.Index or MemberKind.Unstored)
                     .Select(member => member.Field).OfType<FieldInfo>())],

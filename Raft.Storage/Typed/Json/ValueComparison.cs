@@ -3,6 +3,7 @@ using System.Collections.Immutable;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage;
@@ -25,7 +26,14 @@ internal enum ValueAspects
     /// <summary>Fields that the JSON omits on purpose must not have held anything.</summary>
     OmittedFields = 8,
 
+    /// <summary>
+    /// Another comparer, or raw JSON in a member of type object, causes only a warning. This suits values that every
+    /// node, including the proposer, only ever sees deserialized.
+    /// </summary>
+    ContentOnly = 16,
+
     Value = Comparers | MutablePrivateFields,
+    Proposal = Value | ContentOnly,
     MutableState = Value | Identity,
 }
 
@@ -33,13 +41,22 @@ internal enum ValueAspects
 /// Compares a value with its deserialized copy, object by object. Comparing their JSON would miss exactly what JSON
 /// omits. An instance makes one comparison.
 /// </summary>
-internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
+internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects, JsonContract contract)
 {
     private const string Lost = " is not restored. Make it a public property with a setter, or mark it [JsonIgnore] if "
         + "it is a cache.";
 
     private const string LostReferences = " is not restored, because the state also holds its objects elsewhere. Refer "
         + "to them by a key, or mark it [JsonIgnore] if it is a cache.";
+
+    private const string OtherComparer = " is read back with another comparer. Create the collection in the "
+        + "initializer of a property, or derive a class whose parameterless constructor passes the comparer.";
+
+    private const string Untyped = " holds a value of type object, which is read back as raw JSON. Declare it with its "
+        + "own type, or as a JsonElement.";
+
+    private const string PresumedCache = " is not stored, because it looks like a cache. Mark it [JsonIgnore] if it is "
+        + "one, or else make it a public property with a setter.";
 
     // Below this depth every object is remembered, so that a cycle ends.
     private const int CycleDepth = 8;
@@ -48,10 +65,15 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
     private List<(MemberShape Member, object Owner, object Copy)>? _indexes;
     private int _depth;
     private int _viewDepth;
+    private (Type Owner, string? Member) _place;
+
+    /// <summary>The differences that were tolerated; null if there were none.</summary>
+    public HashSet<(Type Owner, string? Member, string Text)>? Warnings { get; private set; }
 
     /// <summary>Describes the first difference with its path and cure; null if there is none.</summary>
     public string? FindDifference(object? value, object? copy, Type declared)
     {
+        _place = (declared, null);
         if (Compare(value, copy, declared) is { } difference)
             return declared.DisplayName() + difference;
 
@@ -61,11 +83,10 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
             (MemberShape member, object owner, object restored) = _indexes[i];
             (object? index, object? rebuilt) = (member.Get(owner), member.Get(restored));
             bool isShared = IsStoredElsewhere(index);
-            if (!(isShared && TypeShapes.MayBeRebuilt(member, rebuilt))
-                && Compare(index, rebuilt, member.Type) is not null)
-            {
+            if (isShared && !member.IsData && TypeShapes.MayBeRebuilt(member, rebuilt))
+                WarnIfOmitted(member, owner, restored);
+            else if (Compare(index, rebuilt, member.Type) is not null)
                 return $"{owner.GetType().DisplayName()}.{member.Name}{(isShared ? LostReferences : Lost)}";
-            }
         }
 
         return null;
@@ -90,6 +111,14 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
 
     private static string ChangedType(object value, object copy, string cure) =>
         $" is a {value.GetType().DisplayName()}, but is read back as a {copy.GetType().DisplayName()}. {cure}";
+
+    private void Warn(string text) => (Warnings ??= []).Add((_place.Owner, _place.Member, text));
+
+    private void WarnIfOmitted(MemberShape member, object owner, object restored)
+    {
+        if (member.Get(owner) is { } held && held.GetType() != typeof(object) && !held.Equals(member.Get(restored)))
+            (Warnings ??= []).Add((owner.GetType(), member.Name, PresumedCache));
+    }
 
     private bool IsStoredElsewhere(object? value) => value switch
     {
@@ -116,6 +145,13 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
         TypeShape shape = shapes.Of(declared);
         if (shape is { Json.Kind: JsonTypeInfoKind.None, Fault: null } && declared != typeof(object))
             return CompareConverted(value, copy, shape.Json);
+
+        if (aspects.HasFlag(ValueAspects.ContentOnly) && copy is JsonElement or JsonNode && type != copy.GetType())
+        {
+            Warn(Untyped);
+            using JsonDocument? parsed = copy is JsonNode node ? JsonDocument.Parse(node.ToJsonString()) : null;
+            return CompareUntyped(value, parsed?.RootElement ?? (JsonElement)copy);
+        }
 
         bool isCollection = value is IEnumerable and not string && copy is IEnumerable;
         if (type != copy.GetType() && !(isCollection && declared.IsInterface))
@@ -160,6 +196,36 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
         return difference;
     }
 
+    /// <summary>Checks that JSON holds all of a value, so that a reader who knows the type can rebuild it.</summary>
+    private string? CompareUntyped(object value, JsonElement json)
+    {
+        Type type = value.GetType();
+        if (value is JsonNode or JsonDocument or JsonElement || type == typeof(object))
+            return null;
+
+        // Queries and read-only wrappers cannot be deserialized, but consist only of their elements.
+        if (value is IEnumerable items && shapes.Of(type) is { IsCollection: true, Fault: not null })
+        {
+            TypeShape untyped = new(typeof(IEnumerable<object>), null);
+            if (json.ValueKind == JsonValueKind.Array && (value is IEnumerator || shapes.Of(type).Members is []))
+                return CompareElements(items.Cast<object>().ToList(), json.EnumerateArray(), untyped);
+
+            if (value is IDictionary map && type.IsIn("System"))
+                return CompareElements(map.Values, json.EnumerateObject().Select(pair => pair.Value), untyped);
+        }
+
+        try
+        {
+            using MemoryStream written = new(StrictUtf8.Encoding.GetBytes(json.GetRawText()));
+            return Compare(value, contract.Read(written, type), type);
+        }
+        catch (Exception exception) when (
+            exception is JsonException or NotSupportedException or InvalidOperationException)
+        {
+            return ChangedType(value, json, "Declare it with its own type.");
+        }
+    }
+
     /// <summary>Compares values that a converter writes as a whole. The program's own converters are trusted.</summary>
     private string? CompareConverted(object value, object copy, JsonTypeInfo json) => value switch
     {
@@ -172,16 +238,24 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
 
     private string? CompareMembers(object value, object copy, TypeShape shape)
     {
+        foreach (MemberShape cache in shape.PresumedCaches)
+            WarnIfOmitted(cache, value, copy);
+
+        (Type, string?) outer = _place;
         foreach (MemberShape member in shape.Members)
         {
+            _place = (shape.Type, member.Name);
             bool isIndex = member.Kind == MemberKind.Index
                 && (aspects.HasFlag(ValueAspects.Identity) || TypeShapes.MayBeRebuilt(member, member.Get(copy)));
             if (isIndex && aspects.HasFlag(ValueAspects.Identity))
                 (_indexes ??= []).Add((member, value, copy));
-            else if (!isIndex && CompareMember(value, copy, shape, member) is { } difference)
+            else if (isIndex)
+                WarnIfOmitted(member, value, copy);
+            else if (CompareMember(value, copy, shape, member) is { } difference)
                 return $".{member.Name}{difference}";
         }
 
+        _place = outer;
         foreach (FieldInfo field in aspects.HasFlag(ValueAspects.OmittedFields) ? shape.OmittedFields : [])
         {
             (object? held, object? copied) = (field.GetValue(value), field.GetValue(copy));
@@ -199,12 +273,16 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
     {
         (object? value, object? copy) = (member.Get(owner), member.Get(restored));
 
-        // A private field that is not stored and starts as null is a cache that is filled on demand.
+        // A private field that is not stored and starts as null may be a cache that is filled on demand.
         if (member.IsPrivate && ((member.Kind == MemberKind.Unstored && copy is null && shape.Create is null
-                && member.IsAssignable && value is not string)
+                && member.IsAssignable && value is not string
+                && !(member.IsData && aspects.HasFlag(ValueAspects.Identity)))
             || (!aspects.HasFlag(ValueAspects.MutablePrivateFields)
                 && (member.IsAssignable || CollectionAccess.IsMutable(value)))))
         {
+            if (member.Kind is MemberKind.Unstored or MemberKind.Index)
+                WarnIfOmitted(member, owner, restored);
+
             return null;
         }
 
@@ -228,10 +306,13 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
         if (value is IEnumerator)
             return null; // a lazy query, which may yield something else each time
 
-        if (aspects.HasFlag(ValueAspects.Comparers) && !HaveSameComparer(value, copy, shape.Type))
+        bool losesComparer = aspects.HasFlag(ValueAspects.Comparers) && !HaveSameComparer(value, copy, shape.Type);
+        if (losesComparer)
         {
-            return " is read back with another comparer. Create the collection in the initializer of a property, or "
-                + "derive a class whose parameterless constructor passes the comparer.";
+            if (!aspects.HasFlag(ValueAspects.ContentOnly))
+                return OtherComparer;
+
+            Warn(OtherComparer);
         }
 
         if (aspects.HasFlag(ValueAspects.Identity) && !AddsAlike(value, copy) && (shape.Type.Is(typeof(ICollection<>))
@@ -253,9 +334,12 @@ internal sealed class ValueComparison(TypeShapes shapes, ValueAspects aspects)
             return null;
         }
 
-        // The order of this set depends on hash codes, and on the history if they collide.
-        if (value.GetType().Is(typeof(ImmutableHashSet<>)))
+        // The order of this set depends on hash codes, and on the history if they collide. A comparer may also sort.
+        if (value.GetType().Is(typeof(ImmutableHashSet<>))
+            || (losesComparer && shape.Json?.Kind == JsonTypeInfoKind.Enumerable))
+        {
             (value, copy) = (Sorted(value), Sorted(copy));
+        }
 
         element = shape.Json?.Kind == JsonTypeInfoKind.Dictionary ? typeof(object) : element;
         using IEnumerator<object?> copies = copy.Cast<object?>().GetEnumerator();
