@@ -84,6 +84,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly IStateMachine<TResult> _stateMachine;
     private readonly ILogger _logger;
     private readonly NodeMember _member;
+    private readonly INodeBound<TResult>? _typed;
     private readonly RequestQueue _requests;
     private NodeNetwork _network = null!;
     private readonly NodeMeter _meter;
@@ -104,6 +105,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         (stateMachine as INodeBound<TResult>)?.Reset();
         _options = options;
         _stateMachine = options.Role == MemberRole.Witness ? new WitnessStateMachine<TResult>() : stateMachine;
+        _typed = _stateMachine as INodeBound<TResult>;
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
         _loop = new StateMachineLoop<TResult>(_stateMachine, _watchers, options, _logger);
         StateMachineDigests<TResult> digests = new(
@@ -113,7 +115,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member = new NodeMember(
             options, (host, tracing) => _network = new NodeNetwork(options, host, tracing, _logger), _loop,
             _loop.Snapshots, _logger, digests);
-        _member.NeedsTypedVersion = _stateMachine is INodeBound<TResult> bound ? bound.NeedsUpgrade : null;
+        _member.NeedsTypedVersion = _typed is null ? null : _typed.NeedsUpgrade;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, DescribeFailure);
@@ -176,7 +178,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         TimeSpan.FromMilliseconds(Math.Clamp(_options.Timeout.TotalMilliseconds, 100, int.MaxValue));
 
     /// <inheritdoc cref="INodeBound{TResult}.SnapshotLoss"/>
-    internal string? SnapshotLoss => (_stateMachine as INodeBound<TResult>)?.SnapshotLoss;
+    internal string? SnapshotLoss => _typed?.SnapshotLoss;
 
     /// <summary>Whether the node is disposed of, and none of its threads still runs the state machine.</summary>
     internal bool HasReleasedStateMachine { get; private set; }
@@ -522,7 +524,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
             // A member has data to serve, so it starts and reports the fault.
             if (!files.IsMember)
-                (_stateMachine as INodeBound<TResult>)?.CheckInitialState();
+                _typed?.CheckInitialState();
 
             _loop.Open(files);
 
@@ -552,7 +554,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         try
         {
-            (_stateMachine as INodeBound<TResult>)?.CheckPayload(payload);
+            _typed?.CheckPayload(payload);
             return null;
         }
         catch (Exception exception)
