@@ -18,6 +18,7 @@ if [ "$(id -u)" = 0 ]; then
     chown -R nobody "$home"
     newcomer=(setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups "${newcomer[@]}")
 fi
+trap '"${newcomer[@]}" dotnet build-server shutdown >/dev/null || true; rm -rf "$home"' EXIT
 
 cd "$home/sources"
 "${newcomer[@]}" dotnet test -c Release
@@ -34,4 +35,3 @@ until [ "$(ask 5001 'SET greeting hello') $(ask 5002 'STRLEN greeting')" = "+OK 
 done
 kill "$cluster"
 wait "$cluster" || true
-"${newcomer[@]}" dotnet build-server shutdown >/dev/null || true

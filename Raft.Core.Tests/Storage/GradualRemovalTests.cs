@@ -78,7 +78,7 @@ internal sealed class GradualRemovalTests
     [Test]
     public void AFileWithAnotherHardLinkStaysIntact()
     {
-        using (Process link = Process.Start("ln", [Snapshot, Snapshot + ".kept"]))
+        using (Process link = Process.Start("/bin/ln", [Snapshot, Snapshot + ".kept"]))
             link.WaitForExit();
 
         Assert.That(Remove(), Is.False);

@@ -93,8 +93,9 @@ internal sealed class FileReplacementTests
 
     private static async Task<string> RunAsync(string program, params string[] arguments)
     {
+        // Without an environment, env finds the system's utilities whatever the PATH is.
         using Process process = Process.Start(
-            new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true })!;
+            new ProcessStartInfo("/usr/bin/env", ["-i", program, .. arguments]) { RedirectStandardOutput = true })!;
         string output = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
         Assert.That(process.ExitCode, Is.Zero);

@@ -68,10 +68,13 @@ internal sealed class BusyNodeLinkTests
             Assert.That(admin.Call("ACL SETUSER default <old"), Is.EqualTo("OK"));
 
         AssertReconnects(cluster, 2, from: 3);
+        PeerLink link = cluster[3].Server.Host.Mesh.Links.Single(one => one.NodeId == 2);
+        long before = link.ConnectionsMade;
         cluster[2].StallApply(false);
         cluster.RunFor(2000);
 
-        Assert.That(cluster[3].Server.Host.Mesh.IsConnected(2), Is.EqualTo(!isRevoked));
+        // After its link is closed, node 3 logs in again with requirepass.
+        Assert.That(link.ConnectionsMade - before, Is.EqualTo(isRevoked ? 1 : 0));
     }
 
     [Test]
