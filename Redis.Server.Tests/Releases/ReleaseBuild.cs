@@ -7,7 +7,7 @@ namespace Redis.Server.Tests.Releases;
 /// <summary>Servers of earlier releases, built from the repository's own history and kept for the next run.</summary>
 internal static class ReleaseBuild
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(15);
 
     // Fixtures run concurrently, and two builds in one folder corrupt each other's files.
     private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> Builds = new(StringComparer.Ordinal);
