@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using FsCheck;
+using NUnit.Framework;
 using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Shards;
@@ -41,6 +42,22 @@ internal sealed class SlotIndexTests
             index.CountOf(slot) == expected[slot].Count()
             && index.KeysOf(slot).Select(i => Encoding.ASCII.GetString(keyspace.KeyAt(i))).Order()
                 .SequenceEqual(expected[slot].Order()));
+    }
+
+    [Test]
+    public void ItIndexesTheNewKeys_AfterDatabasesAreSwapped([Values(0, 1)] int first)
+    {
+        Databases databases = new();
+        databases[0].IndexSlots(true);
+        databases[0].SetString("old"u8, "v"u8);
+        databases[1].SetString("new"u8, "v"u8);
+
+        databases[first].Swap(databases[1 - first]);
+        SlotIndex index = databases[0].Slots!;
+        index.Complete();
+
+        Assert.That(index.CountOf(KeySlot.Of("old"u8)), Is.Zero);
+        Assert.That(index.CountOf(KeySlot.Of("new"u8)), Is.EqualTo(1));
     }
 
     /// <summary>Three keys a slot, so that chains have a middle.</summary>

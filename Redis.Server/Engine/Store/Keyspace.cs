@@ -350,6 +350,8 @@ internal sealed class Keyspace
         (_snapshot, other._snapshot) = (other._snapshot, _snapshot);
         (_digest, other._digest) = (other._digest, _digest);
         (SnapshotEpoch, other.SnapshotEpoch) = (other.SnapshotEpoch, SnapshotEpoch);
+        RebuildSlotIndex();
+        other.RebuildSlotIndex();
     }
 
     /// <summary>
