@@ -5,16 +5,17 @@ namespace Raft.Core.Tests.Harness;
 /// <summary>Assertions whose message is formatted only on failure.</summary>
 internal static class Rule
 {
-    public static void Holds(bool holds, string rule)
+    public static void Holds(bool holds, string rule, [CallerMemberName] string check = "")
     {
         if (!holds)
-            throw new SafetyViolationException(rule);
+            throw new SafetyViolationException(rule) { Check = check };
     }
 
-    public static void Holds(bool holds, [InterpolatedStringHandlerArgument(nameof(holds))] ref Text rule)
+    public static void Holds(bool holds, [InterpolatedStringHandlerArgument(nameof(holds))] ref Text rule,
+        [CallerMemberName] string check = "")
     {
         if (!holds)
-            throw new SafetyViolationException(rule.ToString());
+            throw new SafetyViolationException(rule.ToString()) { Check = check };
     }
 
     [InterpolatedStringHandler]

@@ -1,0 +1,58 @@
+using FsCheck;
+using FsCheck.Fluent;
+using NUnit.Framework;
+
+namespace Raft.Core.Tests.Simulation;
+
+/// <summary>
+/// Raft's safety properties (Raft paper, figure 3) over the first generated schedules, each of which runs once for all
+/// properties. This gives feedback within seconds after a change to the algorithm, and for each mutant in mutation
+/// testing. <see cref="SimulationProperties"/> finds deeper bugs.
+/// </summary>
+public sealed class SafetyProperties
+{
+    private const int Seeds = 100;
+
+    private readonly Schedule[] _schedules =
+        [.. Enumerable.Range(0, Seeds).Select(seed => ScheduleGenerator.Generate(seed))];
+
+    private readonly Dictionary<Schedule, Exception?> _failures = [];
+
+    [Test]
+    public void ElectionSafety() => Check(nameof(VoteRules.Persisting), nameof(VoteRules.Elected));
+
+    [Test]
+    public void LogMatching() => Check(nameof(LogRules.Appending));
+
+    [Test]
+    public void LeaderCompleteness() => Check(nameof(CommitLedger.CheckLeaderComplete), nameof(LogRules.Truncating));
+
+    [Test]
+    public void StateMachineSafety() =>
+        Check(nameof(CommitLedger.Committing), nameof(CommitLedger.Applying), nameof(CommitLedger.Installing));
+
+    [Test]
+    public void ReadsAreLinearizable() => Check(nameof(ReadRules.Releasing), nameof(ReadRules.Answering));
+
+    /// <summary>Any failure counts here, also one that no other property names.</summary>
+    [Test]
+    public void ClusterIsSafeUnderFaultsAndLiveAfterThem() => Check(_ => true);
+
+    private void Check(params string[] checks) =>
+        Check(failure => failure is SafetyViolationException violation && checks.Contains(violation.Check));
+
+    private void Check(Predicate<Exception> violates)
+    {
+        int next = 0;
+        Arbitrary<Schedule> schedules = Arb.From(Gen.Fresh(() => _schedules[next++]), schedule => schedule.Shrink());
+        Property property = Prop.ForAll(schedules, schedule =>
+        {
+            if (!_failures.TryGetValue(schedule, out Exception? failure))
+                _failures[schedule] = failure = schedule.Run().Failure;
+
+            return (failure is null || !violates(failure)).Label($"{failure}");
+        });
+        FsCheck.Check.One(Config.QuickThrowOnFailure.WithMaxTest(Seeds).WithReplay(1, 1), property);
+        Assert.That(next, Is.EqualTo(Seeds), "every seed was checked");
+    }
+}
