@@ -53,7 +53,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
         _tracing = tracing;
         _logger = logger;
         _reconnect = new ReconnectLoop(nodeId, logger);
-        _appends = new LongAppends(((IPeerLink)this).OpenLane, LongAppendBytes);
+        _appends = new LongAppends(((IPeerLink)this).OpenLane, Platform.Simulation?.LongAppendBytes ?? LongAppendBytes);
     }
 
     /// <summary>The peer's node id.</summary>

@@ -15,6 +15,9 @@ internal interface ISimulatedPlatform
 
     IDisk Disk { get; }
 
+    /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
+    int? LongAppendBytes => null;
+
     /// <summary>
     /// Adjusts the log's settings. The log starts no thread for its fsyncs, because the simulator runs them.
     /// </summary>

@@ -29,14 +29,16 @@ internal static class ArchiveSteps
         void Insert(int place, string words) => steps.Insert(place, ServerStep.Parse($"archive {words}"));
     }
 
+    public static (string Name, string Value)[] OptionsOf(string budget) =>
+        [("backup-archive-every", "1"), ("backup-archive-max-size", budget), ("backup-to", "store")];
+
     public static void Execute(SimulatedCluster cluster, string[] words)
     {
         SimulatedStore store = cluster.Store;
         int number = words.Length > 1 ? int.Parse(words[1], CultureInfo.InvariantCulture) : 0;
         Action step = words[0] switch
         {
-            "on" => () => Configure(
-                cluster, ("backup-archive-every", "1"), ("backup-archive-max-size", words[1]), ("backup-to", "store")),
+            "on" => () => Configure(cluster, OptionsOf(words[1])),
             "down" => () => store.IsDown = true,
             "slow" => () => store.Latency = TimeSpan.FromMilliseconds(number),
             "full" => () => store.Capacity = store.Size + number,
@@ -50,7 +52,8 @@ internal static class ArchiveSteps
 
     /// <summary>
     /// Once faults have ended, the archive leads from a snapshot to the last write, with exactly the committed entries.
-    /// It is then turned off, so that the log comes to rest.
+    /// The snapshot is compared with the oracle, as node 0. Hence every moment after it equals the history.
+    /// The archive is then turned off, so that the log comes to rest.
     /// </summary>
     public static void CheckAndStop(SimulatedCluster cluster, RunHistory history)
     {
@@ -60,7 +63,16 @@ internal static class ArchiveSteps
         TimeSpan deadline = cluster.Now + SimulatedCluster.DefaultLimit;
         while (true)
         {
-            (long start, List<LogEntry> entries) = cluster.Store.ReadLatest(cluster.Leader.Server.Host.Self.ClusterId);
+            byte[]? snapshot = null;
+            (long start, List<LogEntry> entries) =
+                cluster.Store.ReadLatest(cluster.Leader.Server.Host.Self.ClusterId, file => snapshot = file);
+            if (start + entries.Count > 0)
+            {
+                // The first entry changes no data, so it also stands for the state before it.
+                using OracleEngine restored = new(history.Log, snapshot);
+                history.Digests.Add((Math.Max(start, 1), 0, StateDigest.Of(restored.Context)));
+            }
+
             foreach (LogEntry entry in entries)
             {
                 LogEntry committed = history.Log[(int)entry.Index - 1];

@@ -19,8 +19,11 @@ internal sealed class ClientHistory
             ClosedAt = now(node).Time;
 
             // Subscribers are dismissed after a snapshot, and the connections of a deleted user are closed.
-            if (node is { IsUp: true, IsStopping: false } && node.Server == server && name[0] == Workload.General)
+            if (node is { IsUp: true, IsStopping: false } && node.Server == server && name[0] == Workload.General
+                && !MayBeKilled)
+            {
                 throw new SimulationException("connection closed", $"n{node.Id} closed {name} without cause");
+            }
         };
     }
 
@@ -40,6 +43,12 @@ internal sealed class ClientHistory
 
     /// <summary>Whether the client closed the connection, rather than its node.</summary>
     public bool HasLeft { get; private set; }
+
+    /// <summary>Whether an operator has named it in CLIENT KILL.</summary>
+    public bool MayBeKilled { get; set; }
+
+    /// <summary>Whether it can do nothing without a login, and so leaves if that fails.</summary>
+    public bool NeedsLogin { get; init; }
 
     public bool IsReadingPaused { get; private set; }
 
@@ -95,6 +104,9 @@ internal sealed class ClientHistory
             ProgressAt = operation.Answered.Time;
             if (Name[0] == Workload.Tracker && operation.Name == "get" && reply.Kind != '-')
                 Cached[Encoding.Latin1.GetString(operation.Request.Args[1])] = operation;
+
+            if (NeedsLogin && operation.Name == "auth" && reply.Kind == '-')
+                Close();
         }
     }
 }

@@ -29,6 +29,9 @@ internal sealed record ClusterSettings
     /// <summary>Unread bytes at which a node's send blocks.</summary>
     public int WindowBytes { get; init; } = 256 * 1024;
 
+    /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
+    public int? LongAppendBytes { get; init; }
+
     /// <summary>Receives the nodes' logs, the faults and the clients' traffic.</summary>
     public Action<string>? Trace { get; init; }
 }

@@ -35,6 +35,7 @@ internal static class EntryKeys
         return isTransaction ? Encoding.Latin1.GetString(args[args.Count - 1])
             : args.Is(0, "raft.once"u8) ? OfToken(Encoding.Latin1.GetString(args[1]))
             : args.Is(0, "raft.setuser"u8) || args.Is(0, "raft.deluser"u8) || args.Is(0, "raft.backup"u8) ? null
+            : args.Is(0, "raft.unblock"u8) ? null
             : OfFrame(frames);
     }
 }

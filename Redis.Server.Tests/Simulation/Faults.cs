@@ -6,7 +6,7 @@ using Redis.Server.Frontend;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>The steps of a schedule that disturb the cluster. A fault lasts until the next <c>heal</c>.</summary>
-internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
+internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Operators operators)
 {
     private readonly HashSet<SimulatedNode> _stalled = [];
 
@@ -49,7 +49,10 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
                 node.Configure(step.Words[1], step.Words[2]);
                 break;
             case "config-set":
-                node.Connect().Send($"CONFIG SET {step.Words[1]} {step.Words[2]}", "QUIT");
+                operators.Send(node, $"CONFIG SET {step.Words[1]} {step.Words[2]}");
+                break;
+            case "inspect":
+                operators.Send(node, CommandOf(step.Words));
                 break;
             case "skew":
                 node.ClockSkew = Milliseconds(step.Words[1]);
@@ -90,6 +93,10 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
 
     private static TimeSpan Milliseconds(string word) => TimeSpan.FromMilliseconds(Number(word));
 
+    /// <summary>The words after the node's. <c>#f1</c> and the like stand for a member's id.</summary>
+    private string CommandOf(string[] words) =>
+        string.Join(' ', words[1..].Select(word => word[0] == '#' ? $"{NodeOf(word[1..]).MemberId}" : word));
+
     private void Inject(string verb, SimulatedNode node, string[] words)
     {
         int Other() => NodeOf(words[1]).Id;
@@ -126,6 +133,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history)
             "reset" => () => cluster.Network.Reset(node.Id, Other()),
             "reconnect" => cluster.Network.Heal,
             "transfer" => () => AtLeader(server => _ = node.MemberId > 0 && server.TransferLeadership(node.MemberId)),
+            "command" => () => operators.Send(node, CommandOf(words)),
             "add-node" => () => cluster.AddNode().Start(),
             "remove" => () => AtLeader(server => Remove(server, node.MemberId)),
             _ => throw new FormatException($"Not a step: {verb}"),

@@ -10,6 +10,8 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory history) : IDisposable
 {
+    private static readonly Request Login = Request.Parse(Swarm.Login);
+
     private readonly Dictionary<string, ClientHistory> _current = [];
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly RespWriter _frame = new();
@@ -28,8 +30,14 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     public ClientHistory Connect(string name, SimulatedNode node)
     {
         Find(name)?.Close();
-        ClientHistory client = _current[name] = new ClientHistory(name, node, Now);
+        ClientHistory client = _current[name] = new ClientHistory(name, node, Now)
+        {
+            NeedsLogin = history.Features.HasFlag(Features.Password),
+        };
         history.Clients.Add(client);
+        if (client.NeedsLogin && name[0] != Workload.Restricted)
+            Send(client, [Login]);
+
         Send(client, Workload.Greeting(name));
         return client;
     }
@@ -64,7 +72,8 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
             return;
 
         _segment.Clear();
-        foreach (Request request in requests)
+        foreach (Request request in requests.SelectMany(
+            one => client.NeedsLogin && one.Name == "reset" ? [one, Login] : (Request[])[one]))
         {
             if (Record(client, request) is { } operation)
             {

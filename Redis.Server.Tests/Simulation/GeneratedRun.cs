@@ -27,18 +27,21 @@ internal sealed class GeneratedRun : IDisposable
     private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(2.5);
 
     private readonly SimulatedCluster _cluster;
-    private readonly RunHistory _history = new();
+    private readonly RunHistory _history;
+    private readonly Operators _operators;
     private readonly GeneratedClients _clients;
     private readonly Faults _faults;
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private TimeSpan _disturbedAt;
     private long _term;
 
-    private GeneratedRun(int seed, Action<string>? trace)
+    private GeneratedRun(int seed, Features features, Action<string>? trace)
     {
-        _cluster = new SimulatedCluster(SettingsOf(seed) with { Trace = trace });
+        _cluster = new SimulatedCluster(Swarm.Adjust(SettingsOf(seed), features) with { Trace = trace });
+        _history = new RunHistory { Features = features };
+        _operators = new Operators(_cluster, _history);
         _clients = new GeneratedClients(_cluster, _history);
-        _faults = new Faults(_cluster, _history);
+        _faults = new Faults(_cluster, _history, _operators);
         _cluster.Stepped += Observe;
     }
 
@@ -72,7 +75,7 @@ internal sealed class GeneratedRun : IDisposable
 
     public static RunResult Run(ServerSchedule schedule, Action<string>? trace = null)
     {
-        using GeneratedRun run = new(schedule.Seed, trace);
+        using GeneratedRun run = new(schedule.Seed, schedule.Features, trace);
         try
         {
             run.Execute(schedule.Steps);
@@ -95,6 +98,10 @@ internal sealed class GeneratedRun : IDisposable
 
     private void Execute(IReadOnlyList<ServerStep> steps)
     {
+        Swarm.Prepare(_cluster, _history);
+        if (steps is [{ Verb: "archive" } first, ..])
+            Execute(first); // the nodes then have the archive from their first start
+
         _cluster.Form();
         _cluster.Scheduler.After(TimeSpan.Zero, null, Monitor);
         TimeSpan at = TimeSpan.Zero;
@@ -114,8 +121,38 @@ internal sealed class GeneratedRun : IDisposable
         ArchiveSteps.CheckAndStop(_cluster, _history);
         CheckLogIsQuiet();
         CheckNoFalseDamage();
-        if (_cluster.Members.FirstOrDefault(node => node.Server.Context.Databases.Watchers > 0) is { } watching)
-            throw new SimulationException("leak", $"n{watching.Id} watches keys without any client");
+        foreach (SimulatedNode node in _cluster.Members)
+            CheckNothingRemains(node);
+
+        CheckAllServe();
+    }
+
+    /// <summary>Once clients have left, a node has no connection, subscription or tracking of theirs.</summary>
+    private void CheckNothingRemains(SimulatedNode node)
+    {
+        using SimulatedClient client = _operators.LogIn(node);
+        string info = client.Call("INFO clients"), list = client.Call("CLIENT LIST");
+        string[] counts = ["blocked", "tracking", "pubsub", "watching"];
+        if (!counts.All(name => info.Contains($"\n{name}_clients:0\r", StringComparison.Ordinal))
+            || list.Split(" addr=10.0.0.100:").Length != 2 || !node.Server.Context.Channels.IsEmpty
+            || node.Server.Context.Databases.Blocked.Count > 0)
+        {
+            throw new SimulationException("leak", $"n{node.Id}: {info} {list}".ReplaceLineEndings(" "));
+        }
+    }
+
+    /// <summary>Once faults have ended, every node serves writes and reads.</summary>
+    private void CheckAllServe()
+    {
+        foreach (SimulatedNode node in _cluster.Members)
+        {
+            string name = $"{Workload.General}-last{node.Id}";
+            ClientHistory client = _clients.Connect(name, node);
+            _clients.Send(name, [new("DEL", name), new("EXISTS", name)]); // DEL also runs beyond maxmemory
+            _cluster.RunUntil(() => client.Pending is null || client.Connection.IsClosed);
+            if (client.Operations is not [.., { Reply.Kind: ':' }, { Reply.Kind: ':' }])
+                throw new SimulationException("no service", $"n{node.Id}: {string.Join("; ", client.Operations)}");
+        }
     }
 
     /// <summary>At rest, the replicated counts are those of the clients that are subscribed.</summary>
@@ -158,6 +195,13 @@ internal sealed class GeneratedRun : IDisposable
             case "archive":
                 ArchiveSteps.Execute(_cluster, step.Words);
                 break;
+            case "upgrade":
+                _cluster.VersionLimit = GroupVersion.Newest;
+                break;
+            case "about":
+                _operators.SendAbout(
+                    _clients.Find(step.Words[0]), _faults.NodeOf(step.Words[1]), string.Join(' ', step.Words[2..]));
+                break;
             case "close":
                 _clients.Find(step.Words[0])?.Close();
                 break;
@@ -180,6 +224,7 @@ internal sealed class GeneratedRun : IDisposable
         _cluster.Scheduler.Invoke(() =>
         {
             _faults.Heal();
+            _cluster.VersionLimit = GroupVersion.Newest;
             foreach (ClientHistory client in _clients.Open)
                 client.PauseReading(false);
         });

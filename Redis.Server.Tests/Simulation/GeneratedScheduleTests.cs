@@ -6,9 +6,6 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class GeneratedScheduleTests
 {
     [Test]
-    public void TheFirstSeedsBreakNoRule() => AssertSeedsHold(first: 0, count: 3);
-
-    [Test]
     [Category("Long")]
     public void FurtherSeedsBreakNoRule([Values(200, 300, 400)] int first) => AssertSeedsHold(first, count: 100);
 

@@ -24,7 +24,7 @@ internal sealed class HistoryChecker
     public static void Check(RunHistory history)
     {
         history.Clients.ForEach(SessionModel.Check);
-        using OracleEngine engine = new();
+        using OracleEngine engine = new(history.Log, history.ImportedFile);
         JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();
         jobs.Check();
@@ -216,8 +216,11 @@ internal sealed class HistoryChecker
         ];
         foreach (ClientHistory client in _history.Clients)
         {
-            if (client.Operations is not [{ Name: "subscribe", Reply.Kind: '*' } subscribe, ..])
+            if (client.Operations.Find(one => one.Name != "auth")
+                is not { Name: "subscribe", Reply.Kind: '*' } subscribe)
+            {
                 continue;
+            }
 
             int due = published.Count(one => one.Index <= subscribe.Answered.Committed);
             int start = client.Messages.Count == 0

@@ -1,4 +1,5 @@
 using System.Text;
+using Raft.Core;
 using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Simulation;
@@ -17,6 +18,7 @@ internal sealed class JobChecker : IKeyspaceObserver
     private readonly RunHistory _history;
     private readonly OracleEngine _engine;
     private long _lastFlush;
+    private long _reservesAfter;
 
     public JobChecker(RunHistory history, OracleEngine engine)
     {
@@ -29,6 +31,9 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (_engine.Context.Databases.Blocked.Reservations.Count > 0)
             throw new SimulationException("lost job", "elements are still reserved after all clients have left");
 
+        // A group of an earlier version reserves nothing.
+        _reservesAfter = 1 + _history.Log.FindIndex(entry => entry.Type == EntryType.Application
+            && entry.Payload.Span is [EntryPayload.Version, >= GroupVersion.Reservations]);
         Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop")];
         foreach (Operation push in _history.Operations)
         {
@@ -82,7 +87,7 @@ internal sealed class JobChecker : IKeyspaceObserver
         ClientHistory worker = pop.Client;
         bool wasGone = worker.Connection.Socket!.Peer.EndReadAt < push.Sent.Time || _history.Crashes.Exists(
             crash => crash.Node == worker.Node && crash.At > pop.Sent.Time && crash.At <= push.Sent.Time);
-        if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index)
+        if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index && push.Outcomes[0].Index > _reservesAfter)
             return false;
 
         TimeSpan? end = pop.Reply is null ? worker.ClosedAt : pop.Answered.Time;

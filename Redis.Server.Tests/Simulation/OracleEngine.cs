@@ -22,8 +22,16 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     private readonly Dictionary<EntryPosition, byte[]> _reserved = [];
     private readonly Dictionary<string, Operation> _interrupted = [];
 
-    public OracleEngine()
+    /// <param name="log">Where scripts find the leader's answers.</param>
+    /// <param name="file">An imported file or a snapshot to begin with.</param>
+    public OracleEngine(List<LogEntry> log, byte[]? file)
     {
+        Context.Scripts.Monitor.Host = new LoggedScriptAnswers(log);
+        Context.Scripts.NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
+            ? static (_, reply) => reply.Error("ERR the leader's reply replaces this one") : null;
+        if (file is not null)
+            Load(file);
+
         Context.Reply = _reply;
         Context.Waiting.Replies = this;
         _runner = new CommandRunner(Context);
@@ -140,6 +148,17 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
             _interrupted[ResumeKey(waiter.IncarnationId, new Envelope(ResumedPayload.Build(waiter)))] =
                 blocked.Operation;
         }
+    }
+
+    private void Load(byte[] file)
+    {
+        using MemoryStream stream = new(file);
+        RdbReader reader = new(stream, new DataOptions());
+        Databases loaded = new();
+        reader.Load(loaded);
+        Context.Databases.ReplaceWith(loaded);
+        foreach (ISnapshotPart part in Context.SnapshotParts)
+            part.Restore(reader.Extras);
     }
 
     private static string ResumeKey(long run, Envelope envelope) =>

@@ -14,6 +14,11 @@ internal readonly record struct StateDigest(Digest Data, int Waiters, long Funct
 /// <summary>What a generated run has recorded for the checks that follow it.</summary>
 internal sealed class RunHistory
 {
+    public Features Features { get; init; }
+
+    /// <summary>The data before the first entry, if there was any.</summary>
+    public byte[]? ImportedFile { get; set; }
+
     /// <summary>The committed log, from index 1.</summary>
     public List<LogEntry> Log { get; } = [];
 

@@ -28,12 +28,18 @@ internal sealed record ServerStep(string Verb, params string[] Words)
 /// <param name="Steps">In their order.</param>
 internal sealed record ServerSchedule(int Seed, IReadOnlyList<ServerStep> Steps)
 {
+    /// <summary>They follow the seed in the first line.</summary>
+    public Features Features { get; init; }
+
     public static ServerSchedule Parse(string text)
     {
         ServerStep[] steps =
             [.. text.Split(['\r', '\n'], StringSplitOptions.RemoveEmptyEntries).Select(ServerStep.Parse)];
-        return steps is [{ Verb: "seed", Words: [string seed] }, .. ServerStep[] rest]
+        return steps is [{ Verb: "seed", Words: [string seed, .. string[] features] }, .. ServerStep[] rest]
             ? new ServerSchedule(int.Parse(seed, CultureInfo.InvariantCulture), rest)
+            {
+                Features = features.Length == 0 ? Features.None : Enum.Parse<Features>(string.Concat(features)),
+            }
             : throw new FormatException("A schedule begins with: seed NUMBER");
     }
 
@@ -59,7 +65,19 @@ internal sealed record ServerSchedule(int Seed, IReadOnlyList<ServerStep> Steps)
         return best;
     }
 
-    public override string ToString() => string.Join('\n', [$"seed {Seed}", .. Steps.Select(step => step.ToString())]);
+    /// <summary>Shorter schedules for FsCheck, largest cuts first. <see cref="Shrink"/> is more thorough.</summary>
+    public IEnumerable<ServerSchedule> Shorter()
+    {
+        const int mostParts = 16;
+        for (int size = Steps.Count / 2; size > Steps.Count / mostParts; size /= 2)
+        {
+            for (int end = Steps.Count; end >= size; end -= size)
+                yield return Without(end - size, end);
+        }
+    }
+
+    public override string ToString() =>
+        string.Join('\n', [$"seed {Seed} {Features}", .. Steps.Select(step => step.ToString())]);
 
     private ServerSchedule Without(int start, int end) =>
         this with { Steps = [.. Steps.Take(start), .. Steps.Skip(end)] };

@@ -10,6 +10,7 @@ internal sealed class ServerScheduleGenerator
     private const int Millisecond = 1000;
     private const int Election = 200 * Millisecond;
 
+    private readonly Features _features;
     private readonly Random _random;
     private readonly Workload _workload;
     private readonly Races _races;
@@ -22,11 +23,12 @@ internal sealed class ServerScheduleGenerator
     private readonly int _pipeline;
     private int _added;
 
-    private ServerScheduleGenerator(int seed)
+    private ServerScheduleGenerator(int seed, Features features)
     {
+        _features = features;
         _random = new Random(~seed);
         _nodes = GeneratedRun.SettingsOf(seed).Nodes;
-        _workload = new Workload(seed, _random);
+        _workload = new Workload(seed, _random, features);
         _races = new Races(_random, GeneratedRun.SettingsOf(seed), Add);
         _pipeline = Pick(1, 4, 8, 16);
         _clients = [.. Enumerable.Range(1, _random.Next(3, 12)).Select(number => $"{Workload.General}{number}")];
@@ -37,14 +39,22 @@ internal sealed class ServerScheduleGenerator
             _clients.AddRange($"{Workload.Subscriber}1", $"{Workload.Tracker}1");
     }
 
-    public static ServerSchedule Generate(int seed) =>
-        new(seed, ArchiveSteps.AddTo(new ServerScheduleGenerator(seed).Generate(), seed));
+    public static ServerSchedule Generate(int seed) => Generate(seed, Swarm.FeaturesOf(seed));
+
+    public static ServerSchedule Generate(int seed, Features features) =>
+        new(seed, ArchiveSteps.AddTo(new ServerScheduleGenerator(seed, features).Generate(), seed))
+        {
+            Features = features,
+        };
 
     private List<ServerStep> Generate()
     {
         _steps.Add(new ServerStep("send", $"{Workload.Administrator}1") { Requests = _workload.Setup });
         Add($"run {50 * Millisecond}");
         _clients.ForEach(client => Add($"connect {client} {AnyNode()}"));
+        if (Has(Features.Subscribers))
+            AddSubscribers();
+
         if (_random.Next(4) == 0)
             Add($"skew {Follower()} {Pick(-3000, -200, 200, 3000)}");
 
@@ -57,6 +67,12 @@ internal sealed class ServerScheduleGenerator
             _races.SnapshotUnderClient, _races.ReadThatNeedsAnEntry, _races.WaitWithoutMajority, _races.NearMisses,
         ];
         Action[] chosen = [.. Enumerable.Range(0, _random.Next(1, 5)).Select(_ => Pick(episodes))];
+        if (Has(Features.RollingRestarts))
+            chosen = [.. chosen, RollingRestart];
+
+        if (Has(Features.Administration))
+            chosen = [.. chosen, Administer];
+
         for (int count = _random.Next(4, 10); count > 0; count--)
         {
             Pick(chosen)();
@@ -70,8 +86,13 @@ internal sealed class ServerScheduleGenerator
         if (_random.Next(3) == 0)
             DamageDisks(Pick(chosen));
 
+        if (Has(Features.Upgrade))
+            _steps.Insert(_random.Next(_steps.Count), new ServerStep("upgrade"));
+
         return _steps;
     }
+
+    private bool Has(Features feature) => _features.HasFlag(feature);
 
     private T Pick<T>(params T[] choices) => choices[_random.Next(choices.Length)];
 
@@ -97,7 +118,36 @@ internal sealed class ServerScheduleGenerator
             while (burst-- > 0)
                 Act(_clients[_random.Next(_clients.Count)]);
 
+            Operate();
             Add($"run {pause}");
+        }
+    }
+
+    private void AddSubscribers()
+    {
+        string crowded = AnyNode();
+        for (int number = _random.Next(2, 6); number > 1; number--)
+        {
+            _clients.Add($"{Workload.Subscriber}{number}");
+            Add($"connect {_clients[^1]} {Pick(crowded, crowded, AnyNode())}");
+        }
+    }
+
+    /// <summary>What operators do at any time, also during faults.</summary>
+    private void Operate()
+    {
+        if (Has(Features.Administration) && _random.Next(4) == 0)
+            Add($"inspect {AnyNode()} {Pick(Operators.Harmless)}");
+
+        if (Has(Features.MixedOptions) && _random.Next(20) == 0)
+            Add($"config-set {AnyNode()} {Swarm.DrawOption(_random)}");
+
+        if (Has(Features.ClientControl) && _random.Next(5) == 0)
+        {
+            string about = $"about {_clients[_random.Next(_clients.Count)]} {AnyNode()} CLIENT";
+            Add(Pick($"{about} KILL ID #", $"{about} UNBLOCK #", $"{about} UNBLOCK # ERROR",
+                $"inspect {AnyNode()} CLIENT PAUSE {Pick(1, 20, 150)} {Pick("WRITE", "ALL")}",
+                $"inspect {Victim()} {Pick("SCRIPT", "FUNCTION")} KILL"));
         }
     }
 
@@ -239,6 +289,44 @@ internal sealed class ServerScheduleGenerator
         Add($"stop {Victim()}");
         Traffic(10 * Millisecond, 20);
         Traffic(_random.Next(3 * Election), 30);
+    }
+
+    private void RollingRestart()
+    {
+        for (int node = 1; node <= _nodes; node++)
+        {
+            Add($"stop {node}");
+            Traffic(10 * Millisecond, 10);
+            Traffic(Election, 10);
+            Add("heal");
+            Traffic(_random.Next(2 * Election), 10);
+        }
+    }
+
+    /// <summary>Leadership moves, or a voter becomes a learner and votes again, perhaps in another's place.</summary>
+    private void Administer()
+    {
+        if (_random.Next(2) == 0)
+        {
+            Add(Pick("command leader RAFT.TRANSFER_LEADER", $"command leader RAFT.TRANSFER_LEADER #{Follower()}",
+                $"command {Follower()} RAFT.TIMEOUT_NOW", $"command {Victim()} SHUTDOWN{Pick("", " NOW")}"));
+            Traffic(10 * Millisecond, 20);
+            return;
+        }
+
+        string learner = AnyNode();
+        Add($"command leader RAFT.NODE ROLE #{learner} LEARNER");
+        Traffic(_random.Next(2 * Election), 30);
+        if (_random.Next(3) == 0 && _added++ < 1)
+        {
+            Add("add-node leader");
+            Traffic(3 * Election, 30);
+            Add($"command leader RAFT.NODE {Pick($"REPLACE #{Victim()}", "REMOVE")} #{learner}");
+        }
+        else
+        {
+            Add($"command leader RAFT.NODE ROLE #{learner} VOTER");
+        }
     }
 
     private void Links()

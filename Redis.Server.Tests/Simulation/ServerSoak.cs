@@ -23,7 +23,8 @@ internal static class ServerSoak
             if (result.Failure is { } failure)
             {
                 failures++;
-                output.WriteLine($"seed {seed} FAILS after {watch.Elapsed.TotalSeconds:0} s: {failure.Message}");
+                output.WriteLine($"seed {seed} ({Swarm.FeaturesOf(seed)}) FAILS after "
+                    + $"{watch.Elapsed.TotalSeconds:0} s: {failure.Message}");
             }
         }
 

@@ -35,6 +35,17 @@ internal sealed class SimulatedCluster : IDisposable
 
     public Random Random { get; }
 
+    /// <summary>The group version beyond which no leader goes, as while a member runs an older release.</summary>
+    public int VersionLimit
+    {
+        get;
+        set
+        {
+            field = value;
+            _nodes.FindAll(node => node.IsUp).ForEach(node => node.Server.Host.Upgrade.Limit = value);
+        }
+    } = Redis.Server.Engine.GroupVersion.Newest;
+
     public TimeSpan Now => Scheduler.Now;
 
     public IReadOnlyList<SimulatedNode> Nodes => _nodes;
@@ -69,13 +80,13 @@ internal sealed class SimulatedCluster : IDisposable
     }
 
     /// <summary>
-    /// Starts all nodes, and lets time pass until they vote and have agreed on the newest group version.
+    /// Starts all nodes, and lets time pass until they vote and have agreed on the group version.
     /// </summary>
     public void Form()
     {
         _nodes.ForEach(node => node.Start());
         RunUntil(() => _nodes.TrueForAll(node => node.Voters == _nodes.Count
-            && node.Server.Host.GroupVersion == Redis.Server.Engine.GroupVersion.Newest));
+            && node.Server.Host.GroupVersion == VersionLimit));
         RunFor(Settings.ElectionTimeout / 2);
     }
 

@@ -105,6 +105,43 @@ public sealed class SimulatedMembershipTests
         Assert.That(() => part.Restore(extras), Throws.TypeOf<FormatException>().With.Message.Contains("newer"));
     }
 
+    [Test]
+    public void ASnapshot_RestoresItsOwnGroupVersion([Range(GroupVersion.Oldest, GroupVersion.Newest)] int version)
+    {
+        RdbExtras extras = [];
+        CommandContext context = new()
+        {
+            Databases = new Databases(),
+            Table = new CommandTable(ReplicatedCommands.Rows),
+            Version = version,
+        };
+        GroupVersionPart part = new(context);
+        part.Save(extras);
+        context.Version = 0;
+
+        part.Restore(extras);
+
+        Assert.That(context.Version, Is.EqualTo(version));
+    }
+
+    [Test]
+    public void AnOlderGroupVersion_SurvivesTheLoadingAndInstallingOfSnapshots(
+        [Range(GroupVersion.OldestPeer, GroupVersion.Newest - 1)] int version)
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = version };
+        cluster.Form();
+        cluster[3].Crash();
+        cluster[1].Call("SET k v");
+        cluster[1].Compact();
+        cluster[2].Compact();
+
+        cluster[2].Restart();
+        cluster[3].Start();
+        cluster.Converge();
+
+        Assert.That(cluster.Nodes.Select(node => node.Server.Context.Version), Has.All.EqualTo(version));
+    }
+
     /// <summary>Puts the running nodes back into the state before the rise of the version.</summary>
     private static void SetVersion(SimulatedCluster cluster, int version)
     {

@@ -112,6 +112,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(cluster, process), sink: null);
+            _server.Host.Upgrade.Limit = cluster.VersionLimit;
             _ = RunAsync(_server, process);
         }, "main");
     });

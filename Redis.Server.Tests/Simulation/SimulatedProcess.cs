@@ -38,6 +38,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public IDisk Disk { get; }
 
+    public int? LongAppendBytes => _cluster.Settings.LongAppendBytes;
+
     /// <summary>Whether it is stopped as by SIGSTOP. Its events run when that ends.</summary>
     public bool IsPaused
     {

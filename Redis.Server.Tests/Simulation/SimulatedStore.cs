@@ -50,7 +50,7 @@ internal sealed class SimulatedStore : IBackupStore
     /// <summary>
     /// What a restore of the latest moment replays: the newest intact snapshot's index, and the entries after it.
     /// </summary>
-    public (long Start, List<LogEntry> Entries) ReadLatest(string groupId)
+    public (long Start, List<LogEntry> Entries) ReadLatest(string groupId, Action<byte[]>? onSnapshot = null)
     {
         using StoreHistory source = new(this, default);
         History history = new([source]);
@@ -66,6 +66,9 @@ internal sealed class SimulatedStore : IBackupStore
             {
                 continue;
             }
+
+            if (start.CopyTo is not null)
+                onSnapshot?.Invoke(snapshot.ToArray());
 
             snapshot.Position = 0;
             LogPoint last = start.CopyTo is null ? default : SnapshotFile.ReadPosition(snapshot).Last;

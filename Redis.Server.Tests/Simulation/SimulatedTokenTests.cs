@@ -38,6 +38,20 @@ internal sealed class SimulatedTokenTests
         Assert.That(cluster[1].Call("GET runs"), Is.EqualTo("1"));
     }
 
+    [TestCase("INCR n", "DECR n")]
+    [TestCase("INCR n", "INCR m")]
+    [TestCase("INCRBY n 1", "INCRBY n 2")]
+    [TestCase("MSET a bc", "MSET ab c")]
+    [TestCase("FLUSHDB", "FLUSHALL")]
+    [TestCase("SCRIPT FLUSH", "FUNCTION FLUSH")]
+    public void AToken_IsRefused_ForARequestThatDiffersInOnePart(string first, string second)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+
+        Assert.That(cluster[1].Call($"RAFT.ONCE t {first}"), Does.Not.StartWith("-"));
+        Assert.That(cluster[1].Call($"RAFT.ONCE t {second}"), Does.StartWith("-ERR the token"));
+    }
+
     [Test]
     public void ARepeatedGrant_DoesNotUndoALaterRevocation()
     {

@@ -40,11 +40,15 @@ internal sealed class Workload
     private const string LongScript =
         "redis.call('incr', KEYS[1]) for i = 1, 5100000 do end return redis.call('incr', KEYS[1])";
 
+    // It appends to a chain of hashes, so that a reply that differs between nodes leaves a lasting trace.
+    private const string StoringScript = "local before = redis.call('get', KEYS[1]) "
+        + "return redis.call('set', KEYS[1], redis.sha1hex(cmsgpack.pack(before, redis.pcall(unpack(ARGV)))))";
+
     /// <summary>All commands of the server.</summary>
     public static readonly CommandTable Table = new(Node.Commands);
 
-    // Those that run on the replicated state, also where the differential tests have no generator.
-    private static readonly Command[] DataCommands =
+    /// <summary>Those that run on the replicated state, also where the differential tests have no generator.</summary>
+    public static readonly Command[] DataCommands =
     [
         .. Table.Commands.SelectMany(command => command.Subcommands.Count > 0 ? command.Subcommands : [command])
             .Where(command => command is { Handler: not null } and not LocalCommand && !command.Has(CommandFlags.Admin)
@@ -62,7 +66,7 @@ internal sealed class Workload
     private int _counter;
     private int _longScripts;
 
-    public Workload(int seed, Random random)
+    public Workload(int seed, Random random, Features features)
     {
         _random = random;
         _longScripts = random.Next(6) == 0 ? 2 : 0;
@@ -76,6 +80,17 @@ internal sealed class Workload
             Scripts, Functions, Tokens, Session, Mistakes, Publishing, AnyCommand, Introspection, ConsumerGroups,
         ];
         _mix = [Counters, .. kinds.SelectMany(kind => Enumerable.Repeat(kind, random.Next(2) * random.Next(1, 5)))];
+        if (features.HasFlag(Features.Subscribers))
+            _mix = [.. _mix, Publishing, Publishing];
+
+        if (features.HasFlag(Features.StoredReplies))
+            _mix = [.. _mix, StoredReply, StoredReply];
+
+        if (features.HasFlag(Features.TinyLimits))
+            _mix = [.. _mix, BeyondTinyLimits];
+
+        if (features.HasFlag(Features.ClientControl))
+            _mix = [.. _mix, Queues];
     }
 
     /// <summary>What every run begins with.</summary>
@@ -158,6 +173,29 @@ internal sealed class Workload
 
         return [new([.. words])];
     }
+
+    private Request[] StoredReply()
+    {
+        Request call = _random.Next(10) switch
+        {
+            0 => Lines(Pick("INFO keyspace", "TIME", "OBJECT IDLETIME n1", "MEMORY USAGE q1", "PUBSUB NUMSUB news"))[0],
+            1 => new(Pick("PUBLISH", "SPUBLISH"), "other", $"m{++_counter}"),
+            < 5 => AnyCommand()[0],
+            _ => FromFamily(),
+        };
+
+        // The rule for caches knows SWAPDB only as a request of its own.
+        return call.Name == "swapdb"
+            ? [] : [new([.. new Request("EVAL", StoringScript, "1", "sr").Args, .. call.Args])];
+    }
+
+    private Request[] BeyondTinyLimits() => _random.Next(8) switch
+    {
+        0 => [new("EVAL", $"{Pick("", "redis.call('incr', KEYS[1]) ")}for i = 1, 30000 do end "
+            + "return redis.call('incr', KEYS[1])", "1", "n2", $"{++_counter}")],
+        1 or 2 => Lines($"SET lv {++_counter}{new string('v', _random.Next(4000))}"),
+        _ => Lines("STRLEN lv"),
+    };
 
     /// <summary>Commands about the node. Only their place among the replies is checked.</summary>
     private Request[] Introspection() => Lines(Pick(

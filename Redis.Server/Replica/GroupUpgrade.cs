@@ -26,6 +26,9 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     /// </summary>
     public int AppliedVersion => context.Version;
 
+    /// <summary>The highest version to propose. The simulator lowers it, as an older member would.</summary>
+    public int Limit { get; set; } = GroupVersion.Newest;
+
     /// <summary>Proposes an increase if all members support one. Thread-safe.</summary>
     public void ProposeIfDue()
     {
@@ -36,6 +39,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         // member is assumed to support the oldest version that a peer may have.
         int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
         common = Math.Max(common, GroupVersion.OldestPeer);
+        common = Math.Min(common, Limit);
         int before = Volatile.Read(ref _proposed);
         if (common > Version && Interlocked.CompareExchange(ref _proposed, common, before) == before
             && !consensus.ProposeAsLeader([EntryPayload.Version, (byte)common], OnResolved))

@@ -121,6 +121,8 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public int AppliedGroupVersion => _upgrade.AppliedVersion;
 
+    public GroupUpgrade Upgrade => _upgrade;
+
     public long UsedMemory => _context.Databases.UsedMemory + _context.Scripts.Bytes;
 
     public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;

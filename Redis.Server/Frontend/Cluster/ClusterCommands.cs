@@ -154,7 +154,7 @@ internal static class ClusterCommands
         // Post may run its action inline. Posting each slice from the thread pool keeps a network thread from running
         // all slices in a row.
         static void Extend(ClientConnection client, Action<RespWriter> answer) =>
-            ThreadPool.UnsafeQueueUserWorkItem(_ =>
+            Platform.Queue<object?>(_ =>
             {
                 IApplyLoop applyLoop = client.Services.Host.ApplyLoop;
                 applyLoop.Post(() =>

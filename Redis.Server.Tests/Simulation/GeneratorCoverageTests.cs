@@ -1,0 +1,115 @@
+using NUnit.Framework;
+using Redis.Server.Engine;
+using Redis.Server.Frontend;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// Every command and option is part of generated runs, or is listed here with the reason why it is not. A name in these
+/// lists may end with *.
+/// </summary>
+public sealed class GeneratorCoverageTests
+{
+    private static readonly (string Reason, string Names)[] ExcludedCommands =
+    [
+        ("Nodes send it to each other, also in generated runs", "raft.peer raft.bootstrap raft.access raft.backup"),
+        ("A generated run has one group", "migrate raft.import raft.shardgroup"),
+        ("The simulator has no Redis to replicate with", "replicaof slaveof psync sync replconf"),
+        ("It needs a file outside the simulated disk", "acl|load acl|save config|rewrite"),
+        ("It reads the real process's memory or processor time, so a run would not repeat",
+            "memory|doctor memory|malloc-stats memory|purge memory|stats hotkeys|*"),
+        ("It is for debugging, and may change one node alone", "debug raft.debug pfdebug pfselftest"),
+        ("Generated clusters form with raft.bootstrap, and are never restored into",
+            "raft.cluster raft.restore raft.answers"),
+        ("It uses no state", "lolwut"),
+        ("The generator has no step for it yet", "sentinel|* cluster|replicas cluster|slaves raft.nodeshutdown"),
+    ];
+
+    private static readonly (string Reason, string Names)[] ExcludedOptions =
+    [
+        ("All simulated nodes get it from their machine or from the election timeout",
+            "raft.id raft.addr raft.bootstrap raft.election-timeout raft.request-timeout raft.periodic-interval bind "
+            + "port protected-mode dir"),
+        ("The simulated network has one port of plain TCP",
+            "tls-* raft.tls-enabled tcp-* unixsocket* sentinel-* metrics-*"),
+        ("It concerns the real process, its log output or the names of files",
+            "loglevel logfile syslog-* pidfile daemonize raft.loglevel raft.trace raft.log-filename dbfilename"),
+        ("It needs a file outside the simulated disk", "aclfile"),
+        ("A generated run has one group",
+            "raft.sharding raft.external-sharding raft.slot-config raft.shardgroup-update-interval"),
+        ("The simulator has no Redis to replicate with", "masteruser masterauth repl-* rdb-field-times"),
+        ("It has only one valid value", "rdma-port cluster-enabled replicaof"),
+        ("It is only reported", "save appendonly appendfsync maxmemory-policy"),
+        ("It gives up a guarantee that the rules check", "raft.log-fsync raft.ignored-commands"),
+        ("It unlocks commands that are not generated", "enable-debug-command enable-protected-configs"),
+        ("The model of a client expects the default",
+            "raft.follower-proxy raft.follower-role databases client-output-buffer-limit busy-reply-threshold"),
+        ("The generator has no step for it yet", "raft.cluster-name raft.cluster-user raft.cluster-password "
+            + "raft.join-timeout raft.preferred-leader raft.client-scope backup-every backup-keep"),
+    ];
+
+    [Test]
+    [Category("Long")]
+    public void EveryCommand_IsGeneratedOrExcluded()
+    {
+        IEnumerable<Request> sent = Enumerable.Range(0, 40)
+            .SelectMany(seed => ServerScheduleGenerator.Generate(seed, Features.All).Steps).SelectMany(RequestsOf)
+            .Concat(Operators.Harmless.Append(Swarm.Login).Select(Request.Parse));
+
+        // Refusals and help texts are constant replies.
+        IEnumerable<Command> rows = Workload.Table.Commands
+            .SelectMany(command => command.Subcommands.Count > 0 ? command.Subcommands : [command])
+            .Where(row => !RefusedCommands.Includes(row) && row.Name != "help");
+
+        AssertCovered([.. rows.Select(row => row.FullName)],
+            [.. sent.Select(RowOf).Concat(Workload.DataCommands).OfType<Command>().Select(row => row.FullName)],
+            ExcludedCommands);
+    }
+
+    [Test]
+    public void EveryOption_IsGeneratedOrExcluded()
+    {
+        IEnumerable<string> common = Swarm.Adjust(GeneratedRun.SettingsOf(0), Features.All).Options.Split(' ')
+            .Where(word => word.StartsWith("--", StringComparison.Ordinal)).Select(word => word[2..]);
+
+        // The others have no effect, or inject faults into real processes.
+        IEnumerable<Option> rows = new ServerOptions(ModuleList.All).Table.All
+            .Where(row => !row.Has(OptionFlags.NoEffect) && row.Section != OptionSection.Failures);
+
+        AssertCovered([.. rows.Select(row => row.Name)],
+            [.. common, .. Swarm.Options.Select(row => row[0]), .. ArchiveSteps.OptionsOf("0").Select(row => row.Name)],
+            ExcludedOptions);
+    }
+
+    private static Request[] RequestsOf(ServerStep step) => step.Verb switch
+    {
+        "inspect" or "command" => [new(step.Words[1..])],
+        "about" => [new(step.Words[2..])],
+        "config-set" => [new("CONFIG", "SET")],
+        _ => step.Requests,
+    };
+
+    private static Command? RowOf(Request request)
+    {
+        Command? row = Workload.Table.Find(request.Args[0]);
+        return row is { Subcommands.Count: > 0 } && request.Args.Length > 1
+            ? Workload.Table.FindSubcommand(row, request.Args[1]) : row;
+    }
+
+    private static void AssertCovered(
+        string[] rows, HashSet<string> generated, (string Reason, string Names)[] excluded)
+    {
+        string[] missing = [.. rows.Where(row => !generated.Contains(row))];
+        string[] names = [.. excluded.SelectMany(exclusion => exclusion.Names.Split(' '))];
+        using (Assert.EnterMultipleScope())
+        {
+            Assert.That(string.Join(' ', missing.Where(row => !names.Any(name => Matches(name, row)))), Is.Empty,
+                "These rows are neither generated nor excluded.");
+            Assert.That(string.Join(' ', names.Where(name => !missing.Any(row => Matches(name, row)))), Is.Empty,
+                "These exclusions are no longer needed.");
+        }
+
+        static bool Matches(string name, string row) =>
+            name[^1] == '*' ? row.StartsWith(name[..^1], StringComparison.Ordinal) : row == name;
+    }
+}

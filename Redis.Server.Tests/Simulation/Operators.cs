@@ -1,0 +1,68 @@
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// The operators of a generated run. They use a connection for each command, and their replies are not checked: what
+/// counts is that the rules still hold for everybody else.
+/// </summary>
+internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
+{
+    /// <summary>Commands that no other client should notice.</summary>
+    public static readonly string[] Harmless =
+    [
+        "ACL CAT", "ACL DRYRUN default GET a", "ACL GENPASS", "ACL GETUSER default", "ACL LIST", "ACL LOG", "ACL USERS",
+        "ASKING", "BGREWRITEAOF", "BGSAVE", "SAVE", "CLIENT CACHING YES", "CLIENT GETREDIR", "CLIENT NO-EVICT ON",
+        "CLIENT NO-TOUCH ON", "CLIENT REPLY OFF", "CLIENT SETINFO LIB-NAME x", "CLIENT TRACKINGINFO", "CLIENT UNPAUSE",
+        "CLIENT LIST", "CLIENT TRACKING ON BCAST", "CLUSTER COUNTKEYSINSLOT 1", "CLUSTER GETKEYSINSLOT 15495 1",
+        "CLUSTER INFO", "CLUSTER KEYSLOT a", "CLUSTER MYID", "CLUSTER MYSHARDID", "CLUSTER NODES", "CLUSTER SHARDS",
+        "CLUSTER SLOTS", "CLUSTER SLOT-STATS SLOTSRANGE 0 1", "COMMAND DOCS get", "COMMAND GETKEYS GET a",
+        "COMMAND GETKEYSANDFLAGS GET a", "COMMAND INFO get", "COMMAND LIST", "CONFIG RESETSTAT", "FUNCTION STATS",
+        "INFO raft", "INFO clients", "INFO replication", "LATENCY DOCTOR", "LATENCY GRAPH command",
+        "LATENCY HISTOGRAM", "LATENCY HISTORY command", "LATENCY LATEST", "LATENCY RESET", "MONITOR",
+        "PSUBSCRIBE *", "PUBSUB NUMPAT", "PUBSUB NUMSUB news other", "PUBSUB SHARDCHANNELS", "PUBSUB SHARDNUMSUB other",
+        "QUIT", "RAFT.COMPARE", "RAFT.CONFIG GET id", "RAFT.HEALTH", "RAFT.SCAN 0 0:16383", "READONLY", "READWRITE",
+        "SCRIPT EXISTS a", "SLOWLOG GET", "SLOWLOG RESET", "WAITAOF 1 1 10",
+    ];
+
+    /// <summary>How long an operator stays connected.</summary>
+    public static readonly TimeSpan Patience = 2 * GeneratedRun.ElectionTimeout;
+
+    /// <summary>Opens a connection that has logged in. Time passes until then.</summary>
+    public SimulatedClient LogIn(SimulatedNode node)
+    {
+        SimulatedClient client = node.Connect();
+        if (history.Features.HasFlag(Features.Password))
+            client.Call(Swarm.Login);
+
+        return client;
+    }
+
+    /// <summary>Sends a command. No time passes.</summary>
+    public SimulatedClient Send(SimulatedNode node, string line)
+    {
+        SimulatedClient client = node.Connect();
+        if (history.Features.HasFlag(Features.Password))
+            client.Send(Swarm.Login);
+
+        client.Send(line);
+        cluster.Scheduler.After(Patience, null, client.Dispose);
+        return client;
+    }
+
+    /// <summary>Looks a client up at its own node, and sends a command to another, with its id in place of #.</summary>
+    public void SendAbout(ClientHistory? target, SimulatedNode node, string line)
+    {
+        if (target?.Connection.Socket is not { IsClosed: false } socket)
+            return;
+
+        Send(target.Node, "CLIENT LIST").Received = reply =>
+        {
+            string? row = Array.Find(
+                reply.AsString.Split('\n'), one => one.Contains($" addr={socket.Local} ", StringComparison.Ordinal));
+            if (row is null)
+                return;
+
+            target.MayBeKilled |= line.StartsWith("CLIENT KILL", StringComparison.Ordinal);
+            Send(node, line.Replace("#", row.Split(' ')[0]["id=".Length..], StringComparison.Ordinal));
+        };
+    }
+}
