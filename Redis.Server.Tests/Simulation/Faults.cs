@@ -43,6 +43,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
                 node.Start();
                 break;
             case "compact":
+                history.ForcedCompactions.Add(cluster.Now);
                 node.Post(() => node.Server.Host.Snapshots.TakeAsync(keepsTail: false));
                 break;
             case "config":

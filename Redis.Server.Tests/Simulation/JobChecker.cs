@@ -90,6 +90,13 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (wasGone && pop.Outcomes[^1].RepliedAt > pop.Outcomes[^1].Index && push.Outcomes[0].Index > _reservesAfter)
             return false;
 
+        // A forced compaction is a failure for a node that therefore gets the pop's entry inside a snapshot.
+        if (pop.Reply is { } reply && Replies.IsUnknown(reply.Raw) && pop.Sent.Snapshots != pop.Answered.Snapshots
+            && _history.ForcedCompactions.Exists(at => at >= pop.Sent.Time && at <= pop.Answered.Time))
+        {
+            return true;
+        }
+
         TimeSpan? end = pop.Reply is null ? worker.ClosedAt : pop.Answered.Time;
         return (worker.HasLeft && pop.Reply is null)
             || _history.Failures.Exists(failure => failure.From <= end && failure.To >= pop.Sent.Time - RecoveryTime);

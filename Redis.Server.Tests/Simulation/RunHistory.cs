@@ -47,6 +47,9 @@ internal sealed class RunHistory
     /// <summary>When faults were active, other than a clean stop of one node.</summary>
     public List<(TimeSpan From, TimeSpan To)> Failures { get; } = [];
 
+    /// <summary>When a node was made to drop its whole log, also the entries that followers still lacked.</summary>
+    public List<TimeSpan> ForcedCompactions { get; } = [];
+
     /// <summary>When nodes were killed or lost their power.</summary>
     public List<(SimulatedNode Node, TimeSpan At)> Crashes { get; } = [];
 
