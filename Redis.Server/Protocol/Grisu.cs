@@ -9,147 +9,88 @@ namespace Redis.Server.Protocol;
 /// </summary>
 internal static class Grisu
 {
-    /// <summary>Enough for the digits of any double.</summary>
-    public const int MaxDigits = 18;
-
-    private const int FractionBits = 52;
-    private const ulong HiddenBit = 1UL << FractionBits;
-
-    // Powers of ten are cached in steps of 8, so that one of them scales any binary exponent into the target range.
-    private const int FirstPower = -348;
+    // The paper leaves these parameters open. They decide the rounding errors, so other values change some last digits.
+    private const int Alpha = -60;
+    private const int MinPower = -300;
+    private const int MaxPower = 324;
     private const int PowerStep = 8;
-    private const int PowerCount = 87;
-    private const int MinExponent = -60;
-    private const int MaxExponent = -32;
 
-    private static readonly (ulong Significand, int Exponent)[] Powers =
-        [.. Enumerable.Range(0, PowerCount).Select(static i => PowerOfTen(FirstPower + (i * PowerStep)))];
+    private const double Log10Of2 = 0.3010299956639812;
+    private const int FractionBits = 52;
+    private const int ExponentBias = 1023 + FractionBits;
 
-    /// <summary>
-    /// Writes the decimal digits of a positive number, possibly with trailing zeros, and returns their count.
-    /// <paramref name="exponent"/> is the power of ten of the last digit.
-    /// </summary>
-    public static int Write(double value, Span<byte> digits, out int exponent)
+    private static readonly Scale[] Scales = [.. Enumerable.Sequence(MinPower, MaxPower, PowerStep).Select(Scale.Of)];
+
+    /// <summary>Converts a positive, finite number to digits * 10^exponent.</summary>
+    public static (ulong Digits, int Exponent) ToDecimal(double value)
     {
         ulong bits = BitConverter.DoubleToUInt64Bits(value);
-        int biased = (int)(bits >> FractionBits);
-        ulong fraction = (bits & (HiddenBit - 1)) | (biased > 0 ? HiddenBit : 0);
+        int biased = Math.Max((int)(bits >> FractionBits), 1);
+        ulong significand = bits - ((ulong)(biased - 1) << FractionBits);
+        int shift = BitOperations.LeadingZeroCount(significand);
+        int exponent = biased - ExponentBias - shift;
 
-        // value = fraction * 2^power. 1075 is the exponent bias (1023) plus the 52 fraction bits.
-        int power = Math.Max(biased, 1) - 1075;
+        // Every number within half the gap to each neighbouring double reads back as this one.
+        ulong centre = significand << shift, above = 1UL << (shift - 1);
+        ulong below = significand == 1UL << FractionBits ? above / 2 : above;
 
-        // The boundaries are the midpoints to the neighbouring doubles. Both are expressed with the exponent of the
-        // normalized upper boundary.
-        ulong upper = (2 * fraction) + 1;
-        int shift = BitOperations.LeadingZeroCount(upper);
-        upper <<= shift;
-        int upperExponent = power - 1 - shift;
+        // The smallest power that lifts the binary exponent to alpha.
+        int power = (int)Math.Ceiling((Alpha - exponent - 1) * Log10Of2);
+        Scale scale = Scales[(power - MinPower + PowerStep - 1) / PowerStep];
 
-        // At a power of two, the next lower double is only half as far away as the next higher one.
-        int closer = fraction == HiddenBit ? 2 : 1;
-        ulong lower = ((fraction << closer) - 1) << (power - closer - upperExponent);
-
-        // Scale by a power of ten. Then narrow the boundaries by one unit each, to allow for the rounding error.
-        (ulong scale, int scaleExponent, exponent) = Scale(upperExponent);
-        ulong exact = Multiply(fraction << (power - upperExponent), scale);
-        upper = Multiply(upper, scale) - 1;
-        lower = Multiply(lower, scale) + 1;
-        return Generate(
-            upper, upper - lower, upper - exact, -(upperExponent + scaleExponent + 64), digits, ref exponent);
+        // A product can be wrong by one unit, so the interval shrinks by that much at both ends.
+        Interval interval = new(scale.Times(centre - below) + 1, scale.Times(centre), scale.Times(centre + above) - 1);
+        (ulong digits, int position) = Shortest(interval, point: -(exponent + scale.Exponent + 64));
+        return (digits, position - scale.Power);
     }
 
-    /// <summary>Generates digits until they lie between the boundaries, and returns their count.</summary>
-    /// <param name="upper">The scaled upper boundary.</param>
-    /// <param name="delta">The distance from the upper boundary to the lower one.</param>
-    /// <param name="distance">The distance from the upper boundary to the exact value.</param>
-    /// <param name="fractionBits">The number of fractional bits.</param>
-    /// <param name="digits">Receives the digits.</param>
-    /// <param name="exponent">The decimal exponent of the scale on entry, and of the last digit on return.</param>
-    private static int Generate(ulong upper, ulong delta, ulong distance, int fractionBits, Span<byte> digits,
-        ref int exponent)
+    /// <summary>The decimal with the fewest digits in an interval whose lowest <c>point</c> bits are a fraction.</summary>
+    private static (ulong Digits, int Exponent) Shortest(Interval interval, int point)
     {
-        ulong one = 1UL << fractionBits;
-        ulong whole = upper >> fractionBits, rest = upper & (one - 1);
-        int count = 0;
-
-        // First the digits of the integer part, of which there are at most ten.
-        ulong unit = 1_000_000_000;
-        for (int left = 9; left >= 0; left--, unit /= 10)
+        ulong digits = interval.High >> point, unit = 1UL << point;
+        ulong tooSmall = (interval.Low - 1) >> point;
+        int exponent = 0;
+        if (digits > tooSmall)
         {
-            Add(whole / unit, digits, ref count);
-            whole %= unit;
-            ulong remainder = (whole << fractionBits) + rest;
-            if (remainder > delta)
-                continue;
-            exponent += left;
-            RoundLastDigit(ref digits[count - 1], remainder, unit << fractionBits, delta, distance);
-            return count;
+            for (; digits / 10 > tooSmall / 10; exponent++)
+                (digits, tooSmall, unit) = (digits / 10, tooSmall / 10, unit * 10);
+            return (digits - interval.StepsToCentre(interval.High - (digits * unit), unit), exponent);
         }
 
-        // Then the digits of the fractional part.
-        for (ulong scale = 10; ; scale *= 10)
+        // The products overflow, but their fractions and their differences stay exact.
+        do
         {
-            rest *= 10;
-            delta *= 10;
+            digits = (digits * 10) + (((interval.High & (unit - 1)) * 10) >> point);
+            interval = new Interval(interval.Low * 10, interval.Centre * 10, interval.High * 10);
             exponent--;
-            Add(rest >> fractionBits, digits, ref count);
-            rest &= one - 1;
-            if (rest >= delta)
-                continue;
-            RoundLastDigit(ref digits[count - 1], rest, one, delta, distance * scale);
-            return count;
         }
+        while ((interval.High & (unit - 1)) >= interval.High - interval.Low);
+        return (digits - interval.StepsToCentre(interval.High & (unit - 1), unit), exponent);
     }
 
-    /// <summary>Appends a digit, unless it is a leading zero.</summary>
-    private static void Add(ulong digit, Span<byte> digits, ref int count)
+    private readonly record struct Interval(ulong Low, ulong Centre, ulong High)
     {
-        if (digit > 0 || count > 0)
-            digits[count++] = (byte)('0' + digit);
+        /// <summary>
+        /// How many units a candidate that lies <paramref name="gap"/> below the upper end must descend to be nearest
+        /// to the centre, without leaving the interval.
+        /// </summary>
+        public ulong StepsToCentre(ulong gap, ulong unit) => High - Centre <= gap ? 0
+            : Math.Min(High - Centre - gap + ((unit - 1) / 2), High - Low - gap) / unit;
     }
 
-    /// <summary>Decrements the last digit while that brings the result closer to the exact value.</summary>
-    private static void RoundLastDigit(ref byte last, ulong remainder, ulong unit, ulong delta, ulong distance)
+    /// <summary>10^Power, rounded to Significand * 2^Exponent with 64 significant bits.</summary>
+    private readonly record struct Scale(int Power, ulong Significand, int Exponent)
     {
-        while (remainder < distance && delta - remainder >= unit
-            && (remainder + unit < distance || distance - remainder > remainder + unit - distance))
+        public static Scale Of(int power)
         {
-            last--;
-            remainder += unit;
+            const int ExtraBits = 1200;
+            BigInteger one = BigInteger.One << ExtraBits, magnitude = BigInteger.Pow(10, Math.Abs(power));
+            BigInteger wide = power < 0 ? one / magnitude : one * magnitude;
+            int excess = (int)wide.GetBitLength() - 64;
+            return new Scale(power, (ulong)(((wide >> (excess - 1)) + 1) >> 1), excess - ExtraBits);
         }
-    }
 
-    /// <summary>
-    /// Finds the cached power of ten that brings a binary exponent into the range from MinExponent to MaxExponent.
-    /// Returns that power's significand, binary exponent, and negated decimal exponent.
-    /// </summary>
-    private static (ulong Significand, int Exponent, int Power) Scale(int exponent)
-    {
-        // Estimate the index (the factor is log10 of 2), then correct it.
-        int index = ((int)(-(exponent + PowerCount) * 0.30102999566398114) - FirstPower) / PowerStep;
-        while (exponent + Powers[index].Exponent + 64 < MinExponent)
-            index++;
-        while (exponent + Powers[index].Exponent + 64 > MaxExponent)
-            index--;
-        return (Powers[index].Significand, Powers[index].Exponent, -(FirstPower + (index * PowerStep)));
-    }
-
-    /// <summary>The upper half of the product, rounded.</summary>
-    private static ulong Multiply(ulong left, ulong right)
-    {
-        ulong high = Math.BigMul(left, right, out ulong low);
-        return high + (low >> 63);
-    }
-
-    /// <summary>Computes a power of ten as a normalized, rounded 64-bit significand and a binary exponent.</summary>
-    private static (ulong Significand, int Exponent) PowerOfTen(int power)
-    {
-        BigInteger magnitude = BigInteger.Pow(10, Math.Abs(power));
-        int length = (int)magnitude.GetBitLength();
-        int exponent = power < 0 ? -length - 63 : length - 64;
-        // Compute one extra bit, for rounding.
-        BigInteger twice = power < 0 ? (BigInteger.One << (1 - exponent)) / magnitude
-            : exponent > 0 ? magnitude >> (exponent - 1) : magnitude << (1 - exponent);
-        return ((ulong)((twice + 1) >> 1), exponent);
+        /// <summary>The upper half of the product, rounded.</summary>
+        public ulong Times(ulong factor) => Math.BigMul(factor, Significand, out ulong low) + (low >> 63);
     }
 }

@@ -16,9 +16,14 @@ internal static class ShortDouble
         Span<byte> digits = stackalloc byte[Numbers.MaxDoubleLength];
         int exponent;
         if (useShortestDigits)
+        {
             exponent = Split(Math.Abs(value), ref digits);
+        }
         else
-            digits = digits[..Grisu.Write(Math.Abs(value), digits, out exponent)];
+        {
+            (ulong significand, exponent) = Grisu.ToDecimal(Math.Abs(value));
+            digits = digits[..Numbers.FormatInteger((long)significand, digits)];
+        }
 
         int sign = value < 0 ? 1 : 0;
 

@@ -1,13 +1,14 @@
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. It
-/// follows Redis's algorithm step by step, because the steps decide which of several equal elements land in the range.
+/// A quicksort that orders only a range of positions, as Redis does for SORT … BY … LIMIT and GEOSEARCH … COUNT. The
+/// algorithm must be the one that Redis uses, because it decides which of several equal elements land in the range.
 /// When this server replicates such a command from Redis, it must store the same elements.
 /// </summary>
 /// <remarks>
 /// The algorithm is from J. Bentley and M. McIlroy, "Engineering a Sort Function", Software: Practice and Experience 23
-/// (1993): insertion sort below 7 elements, a median-of-3 or median-of-9 pivot, and three-way partitioning.
+/// (1993): insertion sort below 7 elements, a median-of-3 or median-of-9 pivot, and three-way partitioning. Skipping
+/// partitions outside the range is from J. Chambers, "Algorithm 410: Partial Sorting", CACM 14 (1971).
 /// </remarks>
 /// <param name="items">The elements to sort in place.</param>
 /// <param name="compare">The ordering.</param>

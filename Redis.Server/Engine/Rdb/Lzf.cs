@@ -1,28 +1,31 @@
-using System.Runtime.CompilerServices;
-using System.Runtime.InteropServices;
-
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// LibLZF's format, in which RDB stores long strings. A control byte n below 32 is followed by n + 1 literal bytes. Any
-/// other control byte starts a match. Its upper three bits hold the length minus 2; if they are 7, the next byte is
-/// added to the length. Its lower five bits and one more byte hold the distance minus 1. The compressor follows
-/// LibLZF's "very fast" mode, so that its output equals redis-server's for the same input.
+/// Marc Lehmann's LZF format, in which RDB stores long strings. A control byte n below 32 is followed by n + 1 literal
+/// bytes. Any other control byte starts a match. Its upper three bits hold the length minus 2; if they are 7, the next
+/// byte is added to the length. Its lower five bits and one more byte hold the distance minus 1.
 /// </summary>
+/// <remarks>
+/// The compressor is a greedy LZ77 parser with one candidate for each hash. A script can store the result of DUMP, so
+/// the hash, the limits and the margins must never change. With these, the bytes also equal redis-server's.
+/// </remarks>
 internal sealed class Lzf
 {
     /// <summary>The most bytes that a 3-byte match can produce, which bounds the expansion of a valid input.</summary>
-    public const int MaxMatch = (1 << 8) + (1 << 3);
+    public const int MaxMatch = LongMatch + byte.MaxValue;
 
-    private const int HashBits = 16;
-    private const int MaxLiterals = 1 << 5;
-    private const int MaxDistance = 1 << 13;
+    private const int MinMatch = 3;
+    private const int LongMatch = 9;
+    private const int MaxLiterals = 32;
+    private const int MaxDistance = 8192;
 
-    // Maps the hash of three bytes to their last position in the input. Each position is stored with _base added. Each
-    // call to Compress uses a _base above all values that earlier calls stored, so the table needs no clearing between
-    // calls.
-    private readonly int[] _table = new int[1 << HashBits];
-    private int _base = 1;
+    // The space that must remain in the output before a match, and before the last two bytes of the input.
+    private const int MatchMargin = 5;
+    private const int EndMargin = 4;
+
+    // For the hash of three bytes, their last position in all inputs laid end to end. So it needs no clearing.
+    private readonly int[] _lastSeen = new int[ushort.MaxValue + 1];
+    private int _consumed;
 
     /// <summary>
     /// Compresses into <paramref name="output"/> and returns the length, or 0 if the result does not fit. Callers pass
@@ -30,61 +33,34 @@ internal sealed class Lzf
     /// </summary>
     public int Compress(ReadOnlySpan<byte> input, Span<byte> output)
     {
-        if (input.Length < 3 || output.Length < 4)
+        if (input.Length < MinMatch)
             return 0;
-
-        int start = NextBase(input.Length);
-        // As in LibLZF, ip is the input position and op is the output position.
-        ref byte source = ref MemoryMarshal.GetReference(input);
-        int ip = 0;
-        int op = 1; // output[op - literals - 1] is reserved for the current literal run's control byte
-        int literals = 0;
-        while (ip < input.Length - 2)
+        if (_consumed > int.MaxValue - input.Length)
         {
-            ref int slot = ref _table[Hash(ref source, ip)];
-            int candidate = slot - start;
-            slot = start + ip;
-            if (candidate > 0 && ip - candidate - 1 < MaxDistance && SameThree(ref source, candidate, ip))
-            {
-                // Give up unless the output has space for a match (up to 3 bytes) and the next control byte.
-                if (op - (literals == 0 ? 1 : 0) + 4 >= output.Length)
-                    return 0;
+            Array.Clear(_lastSeen);
+            _consumed = 0;
+        }
 
-                op = EndRun(output, op, literals);
-                int length = MatchLength(input, candidate, ip);
-                op = WriteMatch(output, op, length, ip - candidate - 1);
-                literals = 0;
-                op++;
-                ip += length;
-                if (ip >= input.Length - 2)
-                    break;
-
-                _table[Hash(ref source, ip - 2)] = start + ip - 2;
-                _table[Hash(ref source, ip - 1)] = start + ip - 1;
-                continue;
-            }
-
-            if (op >= output.Length)
+        int origin = _consumed, encoded = 0;
+        _consumed += input.Length;
+        Span<byte> free = output;
+        while (FindMatch(input, encoded, origin) is (int start, > 0 and int source))
+        {
+            int literals = start - encoded, length = MatchLength(input[start..], input[source..]);
+            if (literals + ((literals + MaxLiterals - 1) / MaxLiterals) + MatchMargin > free.Length)
                 return 0;
 
-            output[op++] = input[ip++];
-            op = CountLiteral(output, op, ref literals);
+            free = WriteMatch(WriteLiterals(free, input[encoded..start]), length, start - source);
+            encoded = start + length;
+
+            // Of the positions inside a match, only the last two become candidates.
+            for (int at = encoded - 2; at < encoded && at + MinMatch <= input.Length; at++)
+                _lastSeen[Hash(Trigram(input, at))] = origin + at;
         }
 
-        return Finish(input, ip, output, op, literals);
-    }
-
-    private int NextBase(int length)
-    {
-        if (_base > int.MaxValue - length)
-        {
-            Array.Clear(_table);
-            _base = 1;
-        }
-
-        int start = _base;
-        _base += length;
-        return start;
+        int searched = Math.Max(input.Length - 2 - encoded, 0);
+        return searched + (searched / MaxLiterals) + EndMargin > free.Length ? 0
+            : output.Length - WriteLiterals(free, input[encoded..]).Length;
     }
 
     /// <summary>
@@ -92,141 +68,89 @@ internal sealed class Lzf
     /// </summary>
     public static bool TryDecompress(ReadOnlySpan<byte> input, Span<byte> output)
     {
-        int ip = 0;
-        int op = 0;
-        while (ip < input.Length)
+        int written = 0;
+        while (input is [byte control, ..])
         {
-            int control = input[ip++];
-            if (control < MaxLiterals)
-            {
-                int count = control + 1;
-                if (count > input.Length - ip || count > output.Length - op)
-                    return false;
-
-                input.Slice(ip, count).CopyTo(output[op..]);
-                ip += count;
-                op += count;
-                continue;
-            }
-
-            int length = control >> 5;
-            if (length == 7)
-            {
-                if (ip >= input.Length)
-                    return false;
-
-                length += input[ip++];
-            }
-
-            length += 2;
-            if (ip >= input.Length)
+            int length = control < MaxLiterals ? control + 1 : (control >> 5) + 2;
+            int size = control < MaxLiterals ? 1 + length : length == LongMatch ? 3 : 2;
+            if (size > input.Length)
                 return false;
 
-            int distance = (((control & 0x1f) << 8) | input[ip++]) + 1;
-            if (distance > op || length > output.Length - op)
+            if (control >= MaxLiterals)
+            {
+                length += size == 3 ? input[1] : 0;
+                if (!TryRepeat(output, written, length, distance: ((control & 31) << 8) + input[size - 1] + 1))
+                    return false;
+            }
+            else if (!input[1..size].TryCopyTo(output[written..]))
+            {
                 return false;
+            }
 
-            CopyMatch(output, op, distance, length);
-            op += length;
+            written += length;
+            input = input[size..];
         }
 
-        return op == output.Length;
+        return written == output.Length;
     }
 
-    private static void CopyMatch(Span<byte> output, int op, int distance, int length)
+    private static bool TryRepeat(Span<byte> output, int at, int length, int distance)
     {
-        if (distance >= length)
+        if (distance > at || length > output.Length - at)
+            return false;
+
+        // A match may overlap its source. Each copy then doubles the part that can be repeated.
+        for (int source = at - distance, end = at + length; at < end; at += at - source)
+            output.Slice(source, Math.Min(at - source, end - at)).CopyTo(output[at..]);
+        return true;
+    }
+
+    /// <summary>The next position whose three bytes occurred before, and where. A source of 0 means none.</summary>
+    private (int Start, int Source) FindMatch(ReadOnlySpan<byte> input, int from, int origin)
+    {
+        int[] lastSeen = _lastSeen;
+        for (int at = from; at + MinMatch <= input.Length; at++)
         {
-            output.Slice(op - distance, length).CopyTo(output[op..]);
-            return;
+            int trigram = Trigram(input, at);
+            ref int seen = ref lastSeen[Hash(trigram)];
+            int source = seen - origin;
+            seen = origin + at;
+            if (source > 0 && at - source <= MaxDistance && Trigram(input, source) == trigram)
+                return (at, source);
         }
 
-        // Overlapping: the match repeats bytes it has just produced.
-        for (int i = 0; i < length; i++)
-            output[op + i] = output[op + i - distance];
+        return default;
     }
 
-    private static int Finish(ReadOnlySpan<byte> input, int ip, Span<byte> output, int op, int literals)
-    {
-        if (op + 3 > output.Length)
-            return 0;
+    /// <summary>A match leaves out the last two bytes of the input, except that it may always have 3 or 19.</summary>
+    private static int MatchLength(ReadOnlySpan<byte> rest, ReadOnlySpan<byte> source) =>
+        rest[..Math.Clamp(rest.Length - 2, rest.Length >= 19 ? 19 : MinMatch, MaxMatch)].CommonPrefixLength(source);
 
-        while (ip < input.Length)
+    private static Span<byte> WriteLiterals(Span<byte> free, ReadOnlySpan<byte> literals)
+    {
+        while (Math.Min(literals.Length, MaxLiterals) is > 0 and int count)
         {
-            output[op++] = input[ip++];
-            op = CountLiteral(output, op, ref literals);
+            free[0] = (byte)(count - 1);
+            literals[..count].CopyTo(free[1..]);
+            literals = literals[count..];
+            free = free[(1 + count)..];
         }
 
-        return EndRun(output, op, literals);
+        return free;
     }
 
-    /// <summary>
-    /// Writes the control byte of the literal run that ends here, or reclaims that byte if the run is empty.
-    /// </summary>
-    private static int EndRun(Span<byte> output, int op, int literals)
+    private static Span<byte> WriteMatch(Span<byte> free, int length, int distance)
     {
-        if (literals == 0)
-            return op - 1;
-
-        output[op - literals - 1] = (byte)(literals - 1);
-        return op;
+        int size = 0;
+        free[size++] = (byte)(((Math.Min(length, LongMatch) - 2) << 5) | ((distance - 1) >> 8));
+        if (length >= LongMatch)
+            free[size++] = (byte)(length - LongMatch);
+        free[size++] = (byte)(distance - 1);
+        return free[size..];
     }
 
-    /// <summary>
-    /// Counts a literal that was just written, and starts a new run if this run is full. Returns the new output
-    /// position.
-    /// </summary>
-    private static int CountLiteral(Span<byte> output, int op, ref int literals)
-    {
-        if (++literals < MaxLiterals)
-            return op;
+    private static int Trigram(ReadOnlySpan<byte> input, int at) =>
+        (input[at] << 16) | (input[at + 1] << 8) | input[at + 2];
 
-        output[op - literals - 1] = MaxLiterals - 1;
-        literals = 0;
-        return op + 1;
-    }
-
-    private static int WriteMatch(Span<byte> output, int op, int length, int offset)
-    {
-        int stored = length - 2;
-        if (stored < 7)
-        {
-            output[op++] = (byte)((offset >> 8) + (stored << 5));
-        }
-        else
-        {
-            output[op++] = (byte)((offset >> 8) + (7 << 5));
-            output[op++] = (byte)(stored - 7);
-        }
-
-        output[op++] = (byte)offset;
-        return op;
-    }
-
-    /// <summary>
-    /// Returns the length of the match between <paramref name="candidate"/> and <paramref name="ip"/>, at least 3. The
-    /// length is normally limited to the remaining input minus two. But if that limit exceeds 16, LibLZF compares the
-    /// first 19 bytes without testing the limit. This method does the same, to produce identical output.
-    /// </summary>
-    private static int MatchLength(ReadOnlySpan<byte> input, int candidate, int ip)
-    {
-        int limit = Math.Min(input.Length - ip - 2, MaxMatch);
-        limit = Math.Max(limit, limit > 16 ? 19 : 3);
-        return 3 + input.Slice(ip + 3, limit - 3).CommonPrefixLength(input.Slice(candidate + 3, limit - 3));
-    }
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static bool SameThree(ref byte source, int a, int b)
-        => Unsafe.ReadUnaligned<ushort>(ref Unsafe.Add(ref source, a)) ==
-            Unsafe.ReadUnaligned<ushort>(ref Unsafe.Add(ref source, b))
-            && Unsafe.Add(ref source, a + 2) == Unsafe.Add(ref source, b + 2);
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static int Hash(ref byte source, int position)
-    {
-        uint h = ((uint)Unsafe.Add(ref source, position) << 16)
-            | ((uint)Unsafe.Add(ref source, position + 1) << 8)
-            | Unsafe.Add(ref source, position + 2);
-        return (int)(((h >> ((3 * 8) - HashBits)) - (h * 5)) & ((1 << HashBits) - 1));
-    }
+    private static ushort Hash(int trigram) => (ushort)((trigram >> 8) - (5 * trigram));
 }

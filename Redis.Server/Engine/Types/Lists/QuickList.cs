@@ -3,11 +3,14 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Redis's quicklist: a doubly linked list of listpacks, filled, split and merged by Redis's rules so that the same
-/// commands produce the same DUMP payload as in Redis. Both ends are O(1), any index is O(nodes). As in Redis, a very
-/// large element gets a node of its own, which is called "plain". Names such as _quicklistInsert refer to functions in
-/// Redis's quicklist.c.
+/// An unrolled linked list, whose nodes are the listpacks of the RDB type "quicklist". Both ends are O(1), any index is
+/// O(nodes). A very large element gets a node of its own, which the format calls "plain".
 /// </summary>
+/// <remarks>
+/// DUMP shows the nodes, and scripts can store that, so the placement must never change. A new element joins its
+/// neighbour's node if it fits. Otherwise the list is cut at that point, and the element joins the node beyond the cut,
+/// or else starts a node. The result equals Redis's.
+/// </remarks>
 internal sealed class QuickList : RedisObject
 {
     // The minimum of list-max-listpack-size.
@@ -141,35 +144,11 @@ internal sealed class QuickList : RedisObject
     /// <summary>The first or the last element; invalid when the list is empty.</summary>
     public QuickListCursor At(ListEnd end) => end == ListEnd.Head ? First : Last;
 
-    public void PushHead(ReadOnlySpan<byte> text, DataOptions options)
-    {
-        bool isPlain = IsPlain(text, options);
-        if (!isPlain && QuickListNode.AllowsInsert(_head, _fill, text.Length))
-        {
-            _head!.Pack.Prepend(PackedElement.FromText(text));
-            OnNodeResized(_head, 1);
-        }
-        else
-        {
-            Link(NodeOf(text, isPlain), _head, isAfter: false);
-        }
-        _count++;
-    }
+    public void PushHead(ReadOnlySpan<byte> text, DataOptions options) =>
+        AddBetween(null, _head, text, IsPlain(text, options));
 
-    public void PushTail(ReadOnlySpan<byte> text, DataOptions options)
-    {
-        bool isPlain = IsPlain(text, options);
-        if (!isPlain && QuickListNode.AllowsInsert(_tail, _fill, text.Length))
-        {
-            _tail!.Pack.Append(PackedElement.FromText(text));
-            OnNodeResized(_tail, 1);
-        }
-        else
-        {
-            Link(NodeOf(text, isPlain), _tail, isAfter: true);
-        }
-        _count++;
-    }
+    public void PushTail(ReadOnlySpan<byte> text, DataOptions options) =>
+        AddBetween(_tail, null, text, IsPlain(text, options));
 
     /// <summary>
     /// The element at <paramref name="index"/>, from the end when negative; invalid when there is none.
@@ -194,43 +173,30 @@ internal sealed class QuickList : RedisObject
         return new QuickListCursor(node, within, node.Pack.Seek(within));
     }
 
-    /// <summary>Inserts next to <paramref name="at"/>, which is invalid afterwards (_quicklistInsert).</summary>
+    /// <summary>Inserts next to <paramref name="at"/>, which is invalid afterwards.</summary>
     public void Insert(QuickListCursor at, ReadOnlySpan<byte> text, bool isAfter, DataOptions options)
     {
         QuickListNode node = at.Node;
         bool isPlain = IsPlain(text, options);
-        _count++;
+        int index = at.Index + (isAfter ? 1 : 0);
         if (!isPlain && QuickListNode.AllowsInsert(node, _fill, text.Length))
         {
-            if (isAfter)
-                node.Pack.InsertAfter(at.Position, PackedElement.FromText(text));
-            else
-                node.Pack.InsertBefore(at.Position, PackedElement.FromText(text));
-            OnNodeResized(node, 1);
+            AddTo(node, index, text);
             return;
         }
-        bool isAtEdge = isAfter ? at.Index == node.Count - 1 : at.Index == 0;
-        if (!isAtEdge)
+
+        QuickListNode? beyond = index > 0 && index < node.Count ? Cut(node, index, keepsFront: isAfter) : null;
+        if (beyond == null || isPlain)
         {
-            SplitAndInsert(at, text, isAfter, isPlain);
+            AddBetween(isAfter ? node : node.Previous, isAfter ? node.Next : node, text, isPlain);
             return;
         }
-        QuickListNode? neighbour = isAfter ? node.Next : node.Previous;
-        if (isPlain || !QuickListNode.AllowsInsert(neighbour, _fill, text.Length))
-        {
-            Link(NodeOf(text, isPlain), node, isAfter);
-            return;
-        }
-        if (isAfter)
-            neighbour!.Pack.Prepend(PackedElement.FromText(text));
-        else
-            neighbour!.Pack.Append(PackedElement.FromText(text));
-        OnNodeResized(neighbour, 1);
+
+        AddTo(beyond, isAfter ? 0 : beyond.Count, text);
+        MergeAround(node);
     }
 
-    /// <summary>
-    /// Replaces an element, in place unless it changes between packed and plain (quicklistReplaceEntry).
-    /// </summary>
+    /// <summary>Replaces an element, in place unless it changes between packed and plain.</summary>
     public void Replace(QuickListCursor at, ReadOnlySpan<byte> text, DataOptions options)
     {
         QuickListNode node = at.Node;
@@ -294,50 +260,46 @@ internal sealed class QuickList : RedisObject
     private static bool IsPlain(ReadOnlySpan<byte> text, DataOptions options) =>
         text.Length >= options.QuickListPackedThreshold;
 
-    private static QuickListNode NodeOf(ReadOnlySpan<byte> text, bool isPlain)
+    /// <summary>Adds an element at the boundary of two nodes. Null stands for an end of the list.</summary>
+    private void AddBetween(QuickListNode? front, QuickListNode? back, ReadOnlySpan<byte> text, bool isPlain)
     {
-        ListPack pack = ListPack.Create();
-        pack.Append(PackedElement.FromText(text));
-        return new QuickListNode(pack, 1) { IsPlain = isPlain };
-    }
-
-    /// <summary>
-    /// Inserts into the middle of a full node, or inserts a large element, by splitting the node as _quicklistSplitNode
-    /// does. Small neighbours are then merged, except around a large element.
-    /// </summary>
-    private void SplitAndInsert(QuickListCursor at, ReadOnlySpan<byte> text, bool isAfter, bool isPlain)
-    {
-        QuickListNode node = at.Node;
-
-        // The first leftCount elements form the left half. The node keeps the half that contains the cursor.
-        int leftCount = isAfter ? at.Index + 1 : at.Index;
-        QuickListNode other = new(node.Pack.Clone(), isAfter ? node.Count - leftCount : leftCount);
-        ref ListPack left = ref isAfter ? ref node.Pack : ref other.Pack;
-        ref ListPack right = ref isAfter ? ref other.Pack : ref node.Pack;
-        left.RemoveRange(left.Seek(leftCount), int.MaxValue);
-        right.RemoveRange(right.First, leftCount);
-        OnNodeResized(node, -other.Count);
-        if (isPlain)
+        QuickListNode? home = isPlain ? null
+            : QuickListNode.AllowsInsert(front, _fill, text.Length) ? front
+            : QuickListNode.AllowsInsert(back, _fill, text.Length) ? back : null;
+        if (home == null)
         {
-            QuickListNode plain = NodeOf(text, isPlain);
-            Link(plain, node, isAfter);
-            Link(other, plain, isAfter);
-            return;
+            home = new QuickListNode(ListPack.Create(), 0) { IsPlain = isPlain };
+            Link(home, front ?? back, isAfter: front != null);
         }
 
-        if (isAfter)
-            other.Pack.Prepend(PackedElement.FromText(text));
-        else
-            other.Pack.Append(PackedElement.FromText(text));
-        other.Count++;
-        Link(other, node, isAfter);
-        MergeAround(node);
+        AddTo(home, home == front ? home.Count : 0, text);
     }
 
-    /// <summary>
-    /// Tries to merge the two nodes before the centre node, and the two nodes after it. Then tries to merge the centre
-    /// node with each neighbour (_quicklistMergeNodes).
-    /// </summary>
+    private void AddTo(QuickListNode node, int index, ReadOnlySpan<byte> text)
+    {
+        ref ListPack pack = ref node.Pack;
+        if (index == node.Count)
+            pack.Append(PackedElement.FromText(text));
+        else
+            pack.InsertBefore(index == 0 ? pack.First : pack.Seek(index), PackedElement.FromText(text));
+        OnNodeResized(node, 1);
+        _count++;
+    }
+
+    /// <summary>Cuts a node before an index, and returns the new node that holds one of the two parts.</summary>
+    private QuickListNode Cut(QuickListNode node, int index, bool keepsFront)
+    {
+        QuickListNode twin = new(node.Pack.Clone(), node.Count);
+        Link(twin, node, isAfter: keepsFront);
+        (QuickListNode front, QuickListNode back) = keepsFront ? (node, twin) : (twin, node);
+        front.Pack.RemoveRange(front.Pack.Seek(index), int.MaxValue);
+        OnNodeResized(front, index - front.Count);
+        back.Pack.RemoveRange(back.Pack.First, index);
+        OnNodeResized(back, -index);
+        return twin;
+    }
+
+    /// <summary>Closes the four boundaries nearest to a node that was cut, where that fits: the outer two first.</summary>
     private void MergeAround(QuickListNode center)
     {
         TryMerge(center.Previous?.Previous, center.Previous);

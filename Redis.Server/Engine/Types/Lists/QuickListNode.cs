@@ -69,15 +69,13 @@ internal sealed class QuickListNode
     }
 
     /// <summary>
-    /// Whether an element of <paramref name="length"/> bytes may be added to <paramref name="node"/>
-    /// (_quicklistNodeAllowInsert).
+    /// Whether an element of <paramref name="length"/> bytes may be added to <paramref name="node"/>.
     /// </summary>
     public static bool AllowsInsert(QuickListNode? node, int fill, int length) =>
         node is { IsPlain: false } && Allows(fill, (long)node._pack.Size + length + EntryOverhead, node.Count + 1);
 
     /// <summary>
-    /// Whether two neighbours may become one (_quicklistNodeAllowMerge). Merging saves one listpack header and one end
-    /// byte.
+    /// Whether two neighbours may become one. Merging saves one listpack header and one end byte.
     /// </summary>
     public static bool AllowsMerge(QuickListNode? first, QuickListNode? second, int fill) =>
         first is { IsPlain: false } && second is { IsPlain: false }
