@@ -158,6 +158,8 @@ internal sealed class CommandTableTests
         if (reply.Elements.Length == 0)
             return reply.Kind + reply.AsString;
         IEnumerable<string> parts = reply.Elements.Select(Describe);
+        if (reply.Elements[0] is { Kind: '$', AsString: "notes" })
+            parts = parts.Where((_, i) => i != 1); // the note's wording is our own
         bool isFlags = reply.Elements.All(element => element.Kind == '+');
         bool isSubcommands = reply.Elements.All(element => element.Elements.Length == 10);
         if (isSubcommands)

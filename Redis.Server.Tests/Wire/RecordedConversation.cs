@@ -143,7 +143,7 @@ internal sealed partial class RecordedConversation(int port, int version) : IDis
     private static string AsExpected(string expected, string said)
     {
         string pattern = Regex.Escape(expected).Replace(":~", ":-?[0-9]+", StringComparison.Ordinal);
-        return expected == "(any)" || Regex.IsMatch(said, $"^{pattern}$") ? expected : said;
+        return expected == "(any)" || Regex.IsMatch(Descriptions.Remove(said), $"^{pattern}$") ? expected : said;
     }
 
     [GeneratedRegex("^(?<client>[1-9]?)> (?<request>.*)$")]

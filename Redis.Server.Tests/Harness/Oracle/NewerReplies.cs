@@ -118,7 +118,7 @@ internal static class NewerReplies
 
     /// <summary>Normalizes <paramref name="reply"/> to a form that is the same for both versions.</summary>
     public static string NormalizeText(string reply) =>
-        Words.Aggregate(reply, (text, one) => one.Pattern.Replace(text, one.Common));
+        Words.Aggregate(Descriptions.Remove(reply), (text, one) => one.Pattern.Replace(text, one.Common));
 
     /// <summary>
     /// The reply's bytes. If it contains doubles, they are in their shortest form and lengths are omitted.

@@ -4,7 +4,7 @@ using System.Text.Json;
 namespace Redis.Server.Engine;
 
 /// <summary>
-/// Redis 7.0's COMMAND DOCS text, and the tips and notes of COMMAND INFO, loaded lazily from an embedded resource.
+/// The content of COMMAND DOCS, and the tips and notes of COMMAND INFO, loaded lazily from an embedded resource.
 /// Arity, flags and keys come from <see cref="Command"/> instead.
 /// </summary>
 internal sealed class CommandDocs
@@ -58,6 +58,40 @@ internal sealed class CommandDocs
                 WriteValue(property.Name, property.Value, reply);
         }
     }
+
+    /// <summary>Two lines for each subcommand other than HELP: its syntax, and its summary.</summary>
+    public IEnumerable<string> HelpLines(string container)
+    {
+        JsonElement subcommands = _docs.GetProperty(container.ToLowerInvariant()).GetProperty("subcommands");
+        foreach (JsonProperty subcommand in subcommands.EnumerateObject())
+        {
+            string name = subcommand.Name[(container.Length + 1)..].ToUpperInvariant();
+            if (name == "HELP")
+                continue;
+            yield return string.Join(' ', Items(subcommand.Value, "arguments").Select(Syntax).Prepend(name));
+            yield return $"    {subcommand.Value.GetProperty("summary")}";
+        }
+    }
+
+    private static string Syntax(JsonElement argument)
+    {
+        IEnumerable<string> parts = Items(argument, "arguments").Select(Syntax);
+        string text = argument.GetProperty("type").GetString() switch
+        {
+            "pure-token" => "",
+            "oneof" => $"({string.Join('|', parts)})",
+            "block" => string.Join(' ', parts),
+            _ => $"<{argument.GetProperty("name")}>",
+        };
+        if (argument.TryGetProperty("token", out JsonElement token))
+            text = $"{token} {text}".TrimEnd();
+        if (Items(argument, "flags").Any(flag => flag.ValueEquals("multiple")))
+            text += " ...";
+        return Items(argument, "flags").Any(flag => flag.ValueEquals("optional")) ? $"[{text}]" : text;
+    }
+
+    private static JsonElement[] Items(JsonElement owner, string name) =>
+        owner.TryGetProperty(name, out JsonElement items) ? [.. items.EnumerateArray()] : [];
 
     private void WriteSubcommands(Command command, RespWriter reply)
     {

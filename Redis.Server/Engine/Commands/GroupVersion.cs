@@ -150,6 +150,9 @@ internal static class GroupVersion
     /// </summary>
     public const int AgreedEncodings = 5;
 
+    /// <summary>HELP in scripts is made from COMMAND DOCS. Earlier entries got Redis's sentences.</summary>
+    public const int GeneratedHelp = 5;
+
     /// <summary>The numbers of subscribers are replicated (<see cref="Engine.SubscriberCounts"/>).</summary>
     public const int SubscriberCounts = 5;
 

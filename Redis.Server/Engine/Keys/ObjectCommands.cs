@@ -63,7 +63,7 @@ internal static class ObjectCommands
         value.IsInteger && value.TryGetInteger(out long integer) && integer is >= 0 and < SharedIntegers
             ? int.MaxValue : 1;
 
-    public static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context.Reply, "OBJECT");
+    public static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context, "OBJECT");
 
     private static bool TryFind(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value)
     {

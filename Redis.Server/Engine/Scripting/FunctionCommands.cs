@@ -24,7 +24,7 @@ internal static class FunctionCommands
             new("dump", 2, CommandFlags.NoScript, AclCategories.Scripting, Dump),
             new("flush", -2, WriteFlags, AclCategories.Scripting, Flush) { IsForAllGroups = true },
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Scripting,
-                static (context, _) => HelpReply.Write(context.Reply, "FUNCTION")),
+                static (context, _) => HelpReply.Write(context, "FUNCTION")),
             new("kill", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Kill),
             new("list", -2, CommandFlags.NoScript, AclCategories.Scripting, List),
             new("load", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Load) { IsForAllGroups = true },

@@ -41,7 +41,7 @@ internal static class ScriptCommands
             new("exists", -3, CommandFlags.NoScript, AclCategories.Scripting, Exists),
             new("flush", -2, CommandFlags.NoScript | CommandFlags.Logged, AclCategories.Scripting, Flush),
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Scripting,
-                static (context, _) => HelpReply.Write(context.Reply, "SCRIPT")),
+                static (context, _) => HelpReply.Write(context, "SCRIPT")),
             new("kill", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Kill),
             new("load", 3, CommandFlags.NoScript | CommandFlags.Stale | CommandFlags.Logged, AclCategories.Scripting,
                 Load) { IsForAllGroups = true },

@@ -1,5 +1,3 @@
-using System.Text;
-
 namespace Redis.Server.Frontend;
 
 /// <summary>The HELP subcommand of the RAFT.* commands. It omits what only nodes send to each other.</summary>
@@ -34,17 +32,8 @@ internal static class RaftHelp
         if (args.Count != 2 || !args.Is(1, "help"u8))
             return false;
 
-        string[] lines =
-        [
-            $"{command} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-            .. (subcommands ?? Subcommands[command]).SelectMany(one => (string[])[one.Syntax, $"    {one.Summary}"]),
-            "HELP",
-            "    Print this help.",
-        ];
-        reply.ArrayHeader(lines.Length);
-        foreach (string line in lines)
-            reply.SimpleString(Encoding.ASCII.GetBytes(line));
-
+        HelpReply.Write(reply, command,
+            [.. (subcommands ?? Subcommands[command]).SelectMany(one => (string[])[one.Syntax, $"    {one.Summary}"])]);
         return true;
     }
 }

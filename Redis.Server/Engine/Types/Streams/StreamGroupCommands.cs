@@ -114,7 +114,7 @@ internal static class StreamGroupCommands
             context.Keyspace.Notify(EventClass.Stream, "xgroup-delconsumer"u8, args[2]);
     }
 
-    private static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context.Reply, "XGROUP");
+    private static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context, "XGROUP");
 
     private static void XAck(CommandContext context, CommandArgs args)
     {

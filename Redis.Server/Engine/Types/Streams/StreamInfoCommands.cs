@@ -19,7 +19,7 @@ internal static class StreamInfoCommands
         ]),
     ];
 
-    private static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context.Reply, "XINFO");
+    private static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context, "XINFO");
 
     private static void Consumers(CommandContext context, CommandArgs args)
     {
