@@ -42,6 +42,8 @@ internal static class CommandReference
     private static readonly Dictionary<string, string> Remarks = new()
     {
         ["acl"] = "Without `aclfile`, `SETUSER` and `DELUSER` are writes: they go through the log.",
+        ["bitfield"] = "If `OVERFLOW FAIL` refuses all writes but the string grew, "
+            + "that counts as a change for `WATCH` and events.",
         ["client"] = "`PAUSE ms WRITE` affects one node: writes that come through other nodes are still applied, and keys expire.",
         ["xadd"] = "`*` takes the cluster's time, and never an id below the last one.",
         ["flushall"] = Frees,

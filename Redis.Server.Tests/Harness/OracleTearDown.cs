@@ -7,5 +7,9 @@ namespace Redis.Server.Tests;
 internal sealed class OracleTearDown
 {
     [OneTimeTearDown]
-    public void Stop() => OracleServer.StopAll();
+    public void Stop()
+    {
+        OracleServer.StopAll();
+        ReferenceRedis.SaveRecordings();
+    }
 }

@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
@@ -12,9 +10,8 @@ namespace Redis.Server.Tests.Oracle;
 /// Several clients, some of them blocked: each gets the same replies at the same step as from a real redis-server.
 /// After each step, PINGs on a separate connection confirm that redis-server has written all resulting replies.
 /// </summary>
-[TestFixture(50)]
-[TestFixture(300, Category = "Long")]
-internal sealed class BlockingDifferentialTests(int runs)
+[TestFixture]
+internal sealed class BlockingDifferentialTests
 {
     private const int Clients = 5;
 
@@ -42,11 +39,18 @@ internal sealed class BlockingDifferentialTests(int runs)
         Words.Command("SET", Key, Words.Text("x")),
         Words.Command("DEL", Words.Some(1, 3, Key)));
 
+    [TestCase(50, false)]
+    [TestCase(150, true, Category = "Long")]
+    public void Waiting_clients_are_served_as_by_Redis(int runs, bool isLong) =>
+        ReferenceRedis.CheckGenerated(runs, isLong, Compare);
+
     [Test]
-    public void Waiting_clients_are_served_as_by_Redis()
+    [Category("Long")]
+    public void TheOldestGroupVersion_ServesAsRedis70() =>
+        Compare(ReferenceRedis.Live(OracleRelease.Redis70), TestScale.Of(50));
+
+    private static void Compare(ReferenceRedis redis, int runs)
     {
-        // Connect before the property: FsCheck would report a skip inside it as a counterexample.
-        using OracleConnection control = OracleServer.Connect(2);
         Gen<(int Client, Request Request)[]> scripts = Gen.Choose(1, 30).SelectMany(length =>
             Gen.ArrayOf(Gen.Choose(0, Clients - 1)
                 .SelectMany(client => Requests, (client, request) => (client, request)), length));
@@ -54,7 +58,7 @@ internal sealed class BlockingDifferentialTests(int runs)
         string? difference = null;
         Property property = Prop.ForAll(arbitrary, script =>
         {
-            string? found = FindDifference(control, script);
+            string? found = FindDifference(redis, script);
             difference = found ?? difference;
             return found == null;
         });
@@ -68,37 +72,49 @@ internal sealed class BlockingDifferentialTests(int runs)
         }
     }
 
-    private static string? FindDifference(OracleConnection control, (int Client, Request Request)[] script)
+    private static string? FindDifference(ReferenceRedis redis, (int Client, Request Request)[] script)
     {
-        using LocalExecutor local = new() { Version = GroupVersion.Oldest }; // which waits as Redis 7.0 does
+        using LocalExecutor local = new(redis.Release);
+        if (redis.Release == OracleRelease.Redis70)
+            local.Version = GroupVersion.Oldest;
         using LateReplies late = new();
         local.Waiting.Replies = late;
-        // A busy server may not have noticed yet that the previous script's blocked clients have disconnected.
-        control.Run([new Request("CLIENT", "KILL", "TYPE", "normal"), new Request("FLUSHALL")]);
-        OracleConnection[] oracle = [.. Enumerable.Range(0, Clients).Select(_ => OracleServer.Connect(2))];
-        StringBuilder lines = new();
-        string? difference = null;
+        List<(int Client, Request Request)> sent = [];
+        List<string> ours = [];
         foreach ((int client, Request request) in script)
         {
             if (late.IsWaiting(client) || MayTimeOut(request))
                 continue;
-            lines.AppendLine(CultureInfo.InvariantCulture, $"  client {client}: {request}");
-            string[] ours = late.Run(local, client, request);
+            sent.Add((client, request));
+            ours.Add(string.Join(" | ", late.Run(local, client, request)));
+        }
+
+        string[] theirs = redis.Ask(string.Join('\n', script), port => Received(port, sent));
+        int same = ours.Zip(theirs).TakeWhile(pair => pair.First == pair.Second).Count();
+        return same == ours.Count ? null
+            : $"{string.Join('\n', sent.Take(same + 1))}\n ours: {ours[same]}\nredis: {theirs[same]}";
+    }
+
+    /// <summary>What all clients of a redis-server receive after each step.</summary>
+    private static string[] Received(int port, List<(int Client, Request Request)> steps)
+    {
+        using OracleConnection control = new(port, 2);
+        // A busy server may not have noticed yet that the previous script's blocked clients have disconnected.
+        control.Run([new Request("CLIENT", "KILL", "TYPE", "normal"), new Request("FLUSHALL")]);
+        OracleConnection[] oracle = [.. Enumerable.Range(0, Clients).Select(_ => new OracleConnection(port, 2))];
+        Array.ForEach(oracle, connection => connection.Run([new Request("PING")]));
+        List<string> received = [];
+        foreach ((int client, Request request) in steps)
+        {
             oracle[client].Send(request);
             // Within one event-loop iteration Redis writes in any order; the second PING is answered in a later one.
             control.Run([new Request("PING")]);
             control.Run([new Request("PING")]);
-            string[] theirs =
-                [.. oracle.Select(connection => string.Concat(connection.Poll().Select(reply => reply.ToString())))];
-            if (ours.SequenceEqual(theirs))
-                continue;
-            difference = $"{lines}\n ours: {string.Join(" | ", ours)}\nredis: {string.Join(" | ", theirs)}";
-            break;
+            received.Add(string.Join(" | ", oracle.Select(connection => string.Concat(connection.Poll()))));
         }
 
-        foreach (OracleConnection connection in oracle)
-            connection.Dispose();
-        return difference;
+        Array.ForEach(oracle, connection => connection.Dispose());
+        return [.. received];
     }
 
     /// <summary>

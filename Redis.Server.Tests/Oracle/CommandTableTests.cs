@@ -76,7 +76,7 @@ internal sealed class CommandTableTests
     [TestCase("mset a")]
     [TestCase("get a b")]
     [TestCase("nothing a")]
-    [TestCase("ping a b")]
+    [TestCase("keys a")]
     [TestCase("blpop a b c 0")]
     [TestCase("lmpop 2 a b left")]
     [TestCase("lmpop x a b left")]
@@ -92,16 +92,12 @@ internal sealed class CommandTableTests
     [TestCase("sort a store x store y")]
     [TestCase("georadius a 1 2 3 km store d")]
     [TestCase("sintercard 2 a b limit 3")]
-    public void Finds_the_same_keys(string line)
+    public void Finds_the_same_keys(string line) => ReferenceRedis.Check(redis =>
     {
-        using OracleConnection oracle = OracleServer.Connect(3);
-        string[] words = line.Split(' ');
-        if (Table.Find(Encoding.ASCII.GetBytes(words[0])) == null && words[0] != "nothing")
-            Assert.Ignore("not in the table");
-        Reply theirs = oracle.Run([new Request(["COMMAND", "GETKEYSANDFLAGS", .. words])])[0];
-        Reply ours = Ours(3, CommandIntrospection.GetKeysAndFlags, ["COMMAND", "GETKEYSANDFLAGS", .. words]);
-        Assert.That(Describe(ours), Is.EqualTo(Describe(theirs)));
-    }
+        string[] words = ["COMMAND", "GETKEYSANDFLAGS", .. line.Split(' ')];
+        Reply theirs = redis.Run([new Request(words)], 3)[0];
+        Assert.That(Describe(Ours(3, CommandIntrospection.GetKeysAndFlags, words)), Is.EqualTo(Describe(theirs)));
+    });
 
     [Test]
     public void List_filters_by_category_and_pattern()

@@ -10,10 +10,10 @@ namespace Redis.Server.Tests.Oracle;
 /// Every family alone and all of them mixed: generated sequences give the same replies and leave the same dataset as a
 /// real redis-server, in RESP2 and RESP3. A failure prints the shrunk sequence as redis-cli lines and FsCheck's seed.
 /// </summary>
-[TestFixture(OracleRelease.Redis70, 5)]
-[TestFixture(OracleRelease.Redis70, 400, Category = "Long")]
-[TestFixture(OracleRelease.Redis88, 400, Category = "Long")]
-internal sealed class DifferentialTests(OracleRelease release, int runs)
+[TestFixture(OracleRelease.Redis88, 5, false)]
+[TestFixture(OracleRelease.Redis88, 60, true, Category = "Long")]
+[TestFixture(OracleRelease.Redis70, 10, true, Category = "Long")]
+internal sealed class DifferentialTests(OracleRelease release, int runs, bool isLong)
 {
     private const int MaxLength = 100;
     private const int LeastCommandsPerRun = 250;
@@ -28,6 +28,8 @@ internal sealed class DifferentialTests(OracleRelease release, int runs)
 
     private static IReadOnlyList<CommandFamily> Families => AllFamilies.List;
 
+    private int Runs => isLong ? TestScale.Of(runs) : runs;
+
     /// <summary>
     /// Reports how many commands were compared. A complete run must reach the number that the documents state (the seed
     /// is fixed).
@@ -39,7 +41,7 @@ internal sealed class DifferentialTests(OracleRelease release, int runs)
         TestContext.Progress.WriteLine(
             string.Create(CultureInfo.InvariantCulture, $"{sum:N0} generated commands compared with {release}."));
         if (_compared.Count == Families.Count + 1)
-            Assert.That(sum, Is.GreaterThanOrEqualTo(LeastCommandsPerRun * runs));
+            Assert.That(sum, Is.GreaterThanOrEqualTo(LeastCommandsPerRun * Runs));
     }
 
     [TestCaseSource(nameof(Families))]
@@ -53,7 +55,14 @@ internal sealed class DifferentialTests(OracleRelease release, int runs)
 
     private void Check(string name, IReadOnlyList<CommandFamily> families, Gen<Request> requests)
     {
-        using Comparison comparison = new(families, release);
+        if (isLong || families.Count > 1 || Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") != null)
+            Compare(name, new Comparison(families, ReferenceRedis.Live(release)), requests);
+        else
+            ReferenceRedis.Check(redis => Compare(name, new Comparison(families, redis), requests));
+    }
+
+    private void Compare(string name, Comparison comparison, Gen<Request> requests)
+    {
         Gen<Request[]> sequences = Gen.Choose(1, MaxLength).SelectMany(length => Gen.ArrayOf(requests, length));
         Arbitrary<Request[]> arbitrary = Arb.From(sequences, Shrink);
         string? difference = null;
@@ -66,7 +75,7 @@ internal sealed class DifferentialTests(OracleRelease release, int runs)
         });
         try
         {
-            property.Check(Config.QuickThrowOnFailure.WithMaxTest(runs).WithStartSize(100).WithEndSize(100)
+            property.Check(Config.QuickThrowOnFailure.WithMaxTest(Runs).WithStartSize(100).WithEndSize(100)
                 .WithReplay(Seed[0], Seed.Length > 1 ? Seed[1] : 1));
         }
         catch (Exception failure) when (difference != null)

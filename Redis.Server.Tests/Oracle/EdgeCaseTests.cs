@@ -16,30 +16,37 @@ internal sealed class EdgeCaseTests
 
     private static string Cases => SourceTree.PathOf("Redis.Server.Tests", "Oracle", "Cases");
 
-    private static IEnumerable<TestCaseData> Files =>
-        from path in Directory.GetFiles(Cases, "*.txt", SearchOption.AllDirectories).Order(StringComparer.Ordinal)
-        let file = Path.GetRelativePath(Cases, path)
-        from release in Enum.GetValues<OracleRelease>()
-        from version in new[] { 2, 3 }
-        where release == OracleRelease.Redis88 || !file.StartsWith(Newer, StringComparison.Ordinal)
-        select new TestCaseData(file, release, version);
+    private static IEnumerable<string> Files => Directory.GetFiles(Cases, "*.txt", SearchOption.AllDirectories)
+        .Select(path => Path.GetRelativePath(Cases, path)).Order(StringComparer.Ordinal);
 
-    [TestCaseSource(nameof(Files))]
-    public void Every_case_is_answered_as_by_Redis(string file, OracleRelease release, int version)
+    private static IEnumerable<string> OlderFiles =>
+        Files.Where(file => !file.StartsWith(Newer, StringComparison.Ordinal));
+
+    [Test]
+    public void EveryCase_IsAnsweredAsByRedis([ValueSource(nameof(Files))] string file, [Values(2, 3)] int version) =>
+        ReferenceRedis.Check(redis => Compare(redis, file, version));
+
+    [Test]
+    [Category("Long")]
+    public void TheModeOfOldLogs_AnswersAsRedis70(
+        [ValueSource(nameof(OlderFiles))] string file, [Values(2, 3)] int version) =>
+        Compare(ReferenceRedis.Live(OracleRelease.Redis70), file, version);
+
+    private static void Compare(ReferenceRedis redis, string file, int version)
     {
-        ReplyTable rules = new(AllFamilies.List, release);
+        ReplyTable rules = new(AllFamilies.List, redis.Release);
         StringBuilder differences = new();
         foreach (Request[] block in Blocks(
             File.ReadAllLines(Path.Combine(Cases, file))))
         {
-            using OracleConnection oracle = OracleServer.Connect(version, release);
-            using LocalExecutor local = new(release) { Writer = { Version = version } };
-            IReadOnlyList<Reply> theirs = oracle.Run([new Request("FLUSHALL"), .. block]);
+            using LocalExecutor local = new(redis.Release) { Writer = { Version = version } };
+            local.Now = redis.TimeOf(block, version);
+            Reply[] theirs = redis.Run(block, version);
             for (int i = 0; i < block.Length; i++)
             {
                 Reply ours = local.Run(block[i]);
-                if (!rules.AreAlike(block[i], ours, theirs[i + 1]))
-                    differences.Append($"{block[i]}\n   ours: {ours}\n  redis: {theirs[i + 1]}\n");
+                if (!rules.AreAlike(block[i], ours, theirs[i]))
+                    differences.Append($"{block[i]}\n   ours: {ours}\n  redis: {theirs[i]}\n");
             }
         }
 

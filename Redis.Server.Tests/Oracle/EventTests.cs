@@ -8,36 +8,38 @@ using Redis.Server.Tests.Oracle.Families;
 namespace Redis.Server.Tests.Oracle;
 
 /// <summary>
-/// Every command emits the same keyspace events, in the same order, and dirties the same keys as redis-server 7.0.
+/// Every command emits the same keyspace events, in the same order, and dirties the same keys as redis-server 8.8.
 /// </summary>
-[TestFixture(6)]
-[TestFixture(50, Category = "Long")]
-internal sealed class EventTests(int runs)
+[TestFixture(6, false)]
+[TestFixture(15, true, Category = "Long")]
+internal sealed class EventTests(int runs, bool isLong)
 {
     private const int Length = 40;
-
-    /// <summary>Since 7.2 a consumer is created by its first command; in 7.0, by its first entry.</summary>
-    private static ReadOnlySpan<byte> NewConsumer => "xgroup-createconsumer"u8;
 
     private static IReadOnlyList<CommandFamily> Families => AllFamilies.List;
 
     [TestCaseSource(nameof(Families))]
-    public void A_family_emits_the_events_of_Redis(CommandFamily family)
+    public void A_family_emits_the_events_of_Redis(CommandFamily family) =>
+        ReferenceRedis.CheckGenerated(runs, isLong, (redis, count) => Compare(redis, family, count));
+
+    private static void Compare(ReferenceRedis redis, CommandFamily family, int count)
     {
-        using EventOracle oracle = new();
-        IEnumerable<Request[]> sequences = Gen.ArrayOf(family.Requests, Length)
-            .Sample(runs, new Rnd(20_260_101UL), size: 60);
+        IEnumerable<Request[]> sequences = Gen.ArrayOf(family.RequestsFor(redis.Release), Length)
+            .Sample(count, new Rnd(20_260_101UL), size: 60);
         int events = 0;
         foreach (Request[] sequence in sequences)
         {
-            List<string[]> theirs = oracle.Run(sequence);
-            using LocalExecutor local = new();
+            using LocalExecutor local = new() { Now = redis.TimeOf(sequence) };
+            string[][] theirs = [.. redis.Ask(ReferenceRedis.Question(sequence, 2), port => EventsOf(port, sequence))
+                .Select(lines => lines.Split('\n', StringSplitOptions.RemoveEmptyEntries))];
             EventRecorder recorder = new();
             local.Databases.AddObserver(recorder);
             for (int i = 0; i < sequence.Length; i++)
             {
-                local.RunRaw(sequence[i]);
+                Reply reply = local.Run(sequence[i]);
                 string[] ours = recorder.Take();
+                if (BitmapFamily.HasOverflowed(sequence[i], reply) && ours.Length == theirs[i].Length + 1)
+                    ours = ours[..^1];
                 events += ours.Length;
                 // The order in which SORT looks up the keys of its patterns is unspecified.
                 bool isOrdered = !sequence[i].Name.StartsWith("sort", StringComparison.Ordinal);
@@ -49,9 +51,15 @@ internal sealed class EventTests(int runs)
         TestContext.Out.WriteLine($"{events} events compared.");
     }
 
+    private static string[] EventsOf(int port, Request[] sequence)
+    {
+        using EventOracle oracle = new(port);
+        return [.. oracle.Run(sequence).Select(events => string.Join('\n', events))];
+    }
+
     /// <summary>
     /// Our keyspace's events as text. Expiry is omitted, because Redis notices it on access and we do when an entry is
-    /// applied. Event classes that Redis 7.0 lacks are omitted too.
+    /// applied.
     /// </summary>
     private sealed class EventRecorder : IKeyspaceObserver
     {
@@ -66,11 +74,8 @@ internal sealed class EventTests(int runs)
 
         public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
         {
-            if (kind is not (EventClass.Expired or EventClass.Overwritten or EventClass.TypeChanged)
-                && !name.SequenceEqual(NewConsumer))
-            {
+            if (kind is not EventClass.Expired)
                 _events.Add($"{database} {Encoding.Latin1.GetString(name)} {Request.Quote(key.ToArray())}");
-            }
         }
 
         public void OnModified(ReadOnlySpan<byte> key)
@@ -82,18 +87,17 @@ internal sealed class EventTests(int runs)
         }
     }
 
-    /// <summary>
-    /// The real server's events, read on a separate connection because 7.0 would push them into the middle of an array
-    /// reply.
-    /// </summary>
+    /// <summary>The real server's events, read on a separate connection.</summary>
     private sealed class EventOracle : IDisposable
     {
-        private readonly OracleConnection _commands = OracleServer.Connect(2);
-        private readonly OracleConnection _events = OracleServer.Connect(3);
+        private readonly OracleConnection _commands;
+        private readonly OracleConnection _events;
 
-        public EventOracle()
+        public EventOracle(int port)
         {
-            _commands.Run([new Request("CONFIG", "SET", "notify-keyspace-events", "EAmn")]);
+            _commands = new OracleConnection(port, 2);
+            _events = new OracleConnection(port, 3);
+            _commands.Run([new Request("CONFIG", "SET", "notify-keyspace-events", "EAmnoc")]);
             _events.Run([new Request("PSUBSCRIBE", "__keyevent@*__:*")]);
         }
 
@@ -109,7 +113,7 @@ internal sealed class EventTests(int runs)
                 _events.Run([new Request("PING")]);
                 // "nokey" is the key of the connection's own request before a SORT.
                 all.Add([.. events.Where(one => !one.EndsWith(" keymiss nokey", StringComparison.Ordinal)
-                    && one.Split(' ')[1] != "expired" && one.Split(' ')[1] != Encoding.ASCII.GetString(NewConsumer))]);
+                    && one.Split(' ')[1] != "expired")]);
             }
 
             return all;

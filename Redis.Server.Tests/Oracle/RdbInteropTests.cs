@@ -20,7 +20,7 @@ internal sealed class RdbInteropTests
         string path = Fill(oracle);
         Run(oracle, "SAVE");
 
-        using LocalExecutor local = new();
+        using LocalExecutor local = new(OracleRelease.Redis70);
         using FileStream file = File.OpenRead(path);
         RdbReader reader = new(file, new DataOptions());
         reader.Load(local.Databases);
@@ -35,7 +35,7 @@ internal sealed class RdbInteropTests
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         string path = Fill(oracle);
-        using LocalExecutor local = new();
+        using LocalExecutor local = new(OracleRelease.Redis70);
         foreach (Request request in Dataset())
             local.RunRaw(request);
         foreach (int size in (int[])[10, 600]) // redis-server 7.0 does not know fields that expire, and keeps them
@@ -65,7 +65,7 @@ internal sealed class RdbInteropTests
         Assert.That(Check(path), Does.Contain("RDB looks OK"));
         Assert.That(Run(oracle, "DEBUG", "RELOAD", "NOSAVE").AsString, Is.EqualTo("OK"));
 
-        using LocalExecutor expected = new() { Now = local.Now };
+        using LocalExecutor expected = new(OracleRelease.Redis70) { Now = local.Now };
         foreach (Request request in Dataset())
             expected.RunRaw(request);
         AssertSame(oracle, expected);
@@ -84,7 +84,7 @@ internal sealed class RdbInteropTests
 
         Run(oracle, "SAVE");
         Run(oracle, "SELECT", "0");
-        using LocalExecutor local = new();
+        using LocalExecutor local = new(OracleRelease.Redis70);
         using (FileStream file = File.OpenRead(path))
             new RdbReader(file, new DataOptions()).Load(local.Databases);
         AssertSame(oracle, local);
@@ -127,7 +127,7 @@ internal sealed class RdbInteropTests
     {
         using OracleConnection oracle = OracleServer.Connect(2);
         Fill(oracle);
-        using LocalExecutor local = new();
+        using LocalExecutor local = new(OracleRelease.Redis70);
         byte[][] keys = [.. Run(oracle, "KEYS", "*").Elements.Select(element => element.Text)];
         foreach (byte[] key in keys)
             local.RunRaw(new Request([.. Words("RESTORE"), key, .. Words("0"), Run(oracle, Words("DUMP"), key).Text]));
@@ -158,7 +158,7 @@ internal sealed class RdbInteropTests
         byte[][] payloads = [.. keys.Select(key => Run(oracle, "DUMP", key).Text)];
         Run(oracle, "SAVE");
 
-        using LocalExecutor local = new();
+        using LocalExecutor local = new(OracleRelease.Redis70);
         using (FileStream file = File.OpenRead(path))
             new RdbReader(file, new DataOptions()).Load(local.Databases);
         Assert.That(keys.Select(key => local.Run("DUMP", key).Text), Is.EqualTo(payloads));

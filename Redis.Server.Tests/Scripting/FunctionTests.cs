@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
-/// Function libraries against a real redis-server 7.0: loading and its errors, calls, LIST, DUMP and RESTORE both ways.
+/// Function libraries against a real redis-server: loading and its errors, calls, LIST, DUMP and RESTORE both ways.
 /// </summary>
 [TestFixture]
 internal sealed class FunctionTests
@@ -65,25 +65,25 @@ internal sealed class FunctionTests
 
     [TestCase(2)]
     [TestCase(3)]
-    public void Libraries_and_calls_answer_as_Redis(int version)
+    public void Libraries_and_calls_answer_as_Redis(int version) => ReferenceRedis.Check(redis =>
     {
-        using OracleConnection oracle = OracleServer.Connect(version);
         using LocalExecutor local = new();
         local.Writer.Version = version;
-        oracle.Run([new Request("FUNCTION", "FLUSH"), new Request("SCRIPT", "FLUSH"), new Request("FLUSHALL")]);
-        Request[] requests = [.. Libraries.Select(code => new Request("FUNCTION", "LOAD", code)),
+        ReplyTable rules = new([], redis.Release);
+        Request[] requests = [new Request("FUNCTION", "FLUSH"), new Request("SCRIPT", "FLUSH"),
+            .. Libraries.Select(code => new Request("FUNCTION", "LOAD", code)),
             .. Calls.Select(line => new Request(line.Split(' ')))];
-        IReadOnlyList<Reply> theirs = oracle.Run(requests);
+        Reply[] theirs = redis.Run(requests, version);
         string differences = "";
         for (int i = 0; i < requests.Length; i++)
         {
             Reply ours = local.Run(requests[i]);
-            if (!ours.Raw.AsSpan().SequenceEqual(theirs[i].Raw) && !NewerReplies.Explain(requests[i], ours, theirs[i]))
+            if (!rules.AreAlike(requests[i], ours, theirs[i]))
                 differences += $"{requests[i]}\n   ours: {ours}\n  redis: {theirs[i]}\n";
         }
 
         Assert.That(differences, Is.Empty);
-    }
+    });
 
     [Test]
     public void A_dump_goes_to_redis_server_and_comes_back()

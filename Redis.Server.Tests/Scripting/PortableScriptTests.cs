@@ -80,7 +80,7 @@ internal sealed class PortableScriptTests
     }
 
     [Test]
-    public void Floats_are_formatted_and_parsed_as_by_Redis()
+    public void Floats_are_formatted_and_parsed_as_by_Redis() => ReferenceRedis.Check(redis =>
     {
         const string script = """
             local texts = {}
@@ -95,13 +95,12 @@ internal sealed class PortableScriptTests
             end
             return texts
             """;
-        using OracleConnection redis = OracleServer.Connect(2, OracleRelease.Redis70);
         using LocalExecutor node = new();
         Reply[] theirs = redis.Run([new Request("EVAL", script, "0")]).Single().Elements;
         Assert.That(theirs, Has.Length.EqualTo(25 * 56));
         Assert.That(node.Run("EVAL", script, "0").Elements.Select(text => text.AsString),
             Is.EqualTo(theirs.Select(text => text.AsString)));
-    }
+    });
 
     /// <summary>
     /// Limits and pauses are counted in instructions, so members of both releases must count the same.

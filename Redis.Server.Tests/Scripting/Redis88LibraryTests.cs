@@ -31,16 +31,15 @@ internal sealed class Redis88LibraryTests
     [TestCase(Long + "table.insert(t, 1, 7) table.insert(t, 70000, 8) table.insert(t, #t + 1, 9)" + Sum)]
     [TestCase("local t = setmetatable({1, 2, 3}, {}) table.insert(t, 1, 7) table.remove(t, 2)" + Sum)]
     [TestCase("local t = {1, 2} table.insert(t, 0, 7) table.insert(t, 9, 8) return {t[0], t[2], t[3], t[9]}")]
-    public void AScript_AnswersAsInRedis(string script)
+    public void AScript_AnswersAsInRedis(string script) => ReferenceRedis.Check(redis =>
     {
-        using OracleConnection oracle = OracleServer.Connect(2, OracleRelease.Redis88);
         using LocalExecutor local = new(OracleRelease.Redis88);
 
         // In Redis the setting outlives a script.
-        Reply theirs = oracle.Run(
+        Reply theirs = redis.Run(
             [new Request("EVAL", script, "0"), new Request("EVAL", "cjson.decode_array_with_array_mt(false)", "0")])[0];
         Assert.That(ReplyText.Of(local.Run("EVAL", script, "0")), Is.EqualTo(ReplyText.Of(theirs)));
-    }
+    });
 
     [TestCase(GroupVersion.Redis88Details - 1, "[$nil, ${}]")]
     [TestCase(GroupVersion.Redis88Details, "[$function, $[]]")]

@@ -4,7 +4,7 @@ namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
 /// Scripts of the kind that people use (corpus.txt): a title, a script, commands (!), and its calls (&gt;). Each case
-/// answers as a real redis-server 7.0 and leaves the same dataset.
+/// answers as a real redis-server 8.8 and leaves the same dataset.
 /// </summary>
 [TestFixture]
 internal sealed class ScriptCorpusTests
@@ -25,12 +25,12 @@ internal sealed class ScriptCorpusTests
     }
 
     [TestCaseSource(nameof(Cases))]
-    public void Each_script_answers_as_Redis(Request[] requests)
+    public void Each_script_answers_as_Redis(Request[] requests) => ReferenceRedis.Check(redis =>
     {
-        using Comparison comparison = new([]);
+        Comparison comparison = new([], redis);
         Assert.That(comparison.FindDifference(requests, 2), Is.Null);
         Assert.That(comparison.FindDifference(requests, 3), Is.Null);
-    }
+    });
 
     private static Request ToRequest(string script, string line)
     {

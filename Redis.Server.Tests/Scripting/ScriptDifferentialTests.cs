@@ -11,24 +11,25 @@ using Digest = Redis.Server.Engine.Digest;
 namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
-/// Generated scripts give the same replies and dataset as on a real redis-server 7.0, and the same dataset on a
+/// Generated scripts give the same replies and dataset as on a real redis-server, and the same dataset on a
 /// simulated follower. The default run is deterministic. REDIS_ORACLE_SEED=&lt;number&gt; tries other scripts, and
 /// REDIS_ORACLE_SCRIPTS=&lt;number&gt; sets their number.
 /// </summary>
 [Category("Long")]
-[TestFixture]
-internal sealed partial class ScriptDifferentialTests
+[TestFixture(OracleRelease.Redis88, 500)]
+[TestFixture(OracleRelease.Redis70, 100)]
+internal sealed partial class ScriptDifferentialTests(OracleRelease release, int usualCount)
 {
     private const int Batch = 50;
     private const int Shown = 20;
 
-    private static readonly ReplyTable Rules = new(AllFamilies.List);
-
     private static readonly ulong Seed = ulong.Parse(
         Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") ?? "20260102", CultureInfo.InvariantCulture);
 
-    private static readonly int Count = int.Parse(Environment.GetEnvironmentVariable("REDIS_ORACLE_SCRIPTS") ?? "2000",
-        CultureInfo.InvariantCulture);
+    private readonly ReplyTable _rules = new(AllFamilies.List, release);
+
+    private int Count => Environment.GetEnvironmentVariable("REDIS_ORACLE_SCRIPTS") is { } count
+        ? int.Parse(count, CultureInfo.InvariantCulture) : TestScale.Of(usualCount);
 
     [Test]
     public void Generated_scripts_answer_as_Redis()
@@ -46,25 +47,24 @@ internal sealed partial class ScriptDifferentialTests
     }
 
     /// <summary>Returns how many scripts or datasets differ.</summary>
-    private static int Compare(string[] scripts, int version, StringBuilder differences)
+    private int Compare(string[] scripts, int version, StringBuilder differences)
     {
-        using OracleConnection oracle = OracleServer.Connect(version);
-        const int Group = GroupVersion.ScriptNumbers - 1; // later versions format numbers as later Redis does
-        using LocalExecutor local = new() { Version = Group }, follower = new() { Version = Group };
+        using OracleConnection oracle = OracleServer.Connect(version, release);
+        using LocalExecutor local = new(release), follower = new(release);
+        if (release == OracleRelease.Redis70)
+            local.Version = follower.Version = GroupVersion.ScriptNumbers - 1; // later ones format numbers otherwise
         local.Writer.Version = version;
         follower.Writer.IsMuted = true;
         follower.Now = local.Now;
         Request[] requests = [.. scripts.Select(script => new Request("EVAL", script, "1", "k1", "arg", "12"))];
         int found = Compare(requests, [.. oracle.Run([new Request("FLUSHALL"), .. requests]).Skip(1)], local,
-            IsSameText, version, differences);
+            version, differences);
         foreach (Request request in requests)
             follower.RunRaw(request);
         if (found == 0)
         {
             Request[] reads = [.. Dataset.Read(local.Run)];
-            found += Compare(reads, oracle.Run(reads), local,
-                (request, ours, theirs) => IsSameText(request, ours, theirs)
-                    || Rules.AreAlike(request, ours, theirs), version, differences);
+            found += Compare(reads, oracle.Run(reads), local, version, differences);
         }
 
         if (Digest.Of(local.Keyspace).Equals(Digest.Of(follower.Keyspace)))
@@ -74,14 +74,14 @@ internal sealed partial class ScriptDifferentialTests
         return found + 1;
     }
 
-    private static int Compare(Request[] requests, IReadOnlyList<Reply> theirs, LocalExecutor local,
-        Func<Request, Reply, Reply, bool> areAlike, int version, StringBuilder differences)
+    private int Compare(Request[] requests, IReadOnlyList<Reply> theirs, LocalExecutor local,
+        int version, StringBuilder differences)
     {
         int found = 0;
         for (int i = 0; i < requests.Length; i++)
         {
             Reply ours = local.Run(requests[i]);
-            if (areAlike(requests[i], ours, theirs[i]))
+            if (AreAlike(requests[i], ours, theirs[i]))
                 continue;
             found++;
             differences.Append(
@@ -91,8 +91,8 @@ internal sealed partial class ScriptDifferentialTests
         return found;
     }
 
-    private static bool IsSameText(Request request, Reply ours, Reply theirs) =>
-        Text(ours).Equals(Text(theirs), StringComparison.Ordinal) || NewerReplies.Explain(request, ours, theirs);
+    private bool AreAlike(Request request, Reply ours, Reply theirs) =>
+        Text(ours).Equals(Text(theirs), StringComparison.Ordinal) || _rules.AreAlike(request, ours, theirs);
 
     /// <summary>
     /// Removes known differences: addresses, which of several bad arguments is named (up to the C compiler), the

@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Scripting;
 
 /// <summary>
 /// Hundreds of scripts of one line (lines.txt): libraries, conversions, errors. Each gives the same reply as on a real
-/// redis-server 7.0.
+/// redis-server.
 /// </summary>
 [TestFixture]
 internal sealed class ScriptLineTests
@@ -14,23 +14,45 @@ internal sealed class ScriptLineTests
     private static string[] Lines { get; } =
         File.ReadAllLines(Path.Combine(AppContext.BaseDirectory, "Scripting", "lines.txt"));
 
-    [Category("Long")]
     [TestCase(2)]
     [TestCase(3)]
-    public void Each_line_answers_as_Redis(int version)
+    [Category("Long")]
+    public void Each_line_answers_as_Redis(int version) => ReferenceRedis.Check(redis => Compare(redis, version));
+
+    [Test]
+    [Category("Long")]
+    public void TheModeOfOldLogs_AnswersAsRedis70() => Compare(ReferenceRedis.Live(OracleRelease.Redis70), 3);
+
+    /// <summary>Redis 8.8 sends the line break, which a client takes for the end of the reply.</summary>
+    [Test]
+    public void ALineBreakInAnError_BecomesSpaces()
     {
-        using OracleConnection oracle = OracleServer.Connect(version);
-        using LocalExecutor local = new() { Version = GroupVersion.ScriptNumbers - 1 }; // later Redis writes others
-        local.Writer.Version = version;
-        oracle.Run([new Request("FLUSHALL")]);
+        using LocalExecutor local = new();
+        Assert.That(local.Run("EVAL", @"error({err='a\r\nb'})", "0").AsString, Does.StartWith("a  b script: "));
+    }
+
+    [TestCase(GroupVersion.PermissionQueryArity - 1, ":1")]
+    [TestCase(GroupVersion.PermissionQueryArity, "-ERR Wrong number of args")]
+    public void APermissionQuery_ChecksArity_OnceAllMembersDo(int version, string reply)
+    {
+        using LocalExecutor local = new() { Version = version };
+        Assert.That(ReplyText.Of(local.Run("EVAL", "return redis.acl_check_cmd('get')", "0")), Does.StartWith(reply));
+    }
+
+    private static void Compare(ReferenceRedis redis, int version)
+    {
+        using LocalExecutor local = new(redis.Release) { Writer = { Version = version } };
+        if (redis.Release == OracleRelease.Redis70)
+            local.Version = GroupVersion.ScriptNumbers - 1; // later Redis writes others
+        ReplyTable rules = new([], redis.Release);
         Request[] requests = [.. Lines.Select(line => new Request("EVAL", line, "0"))];
-        IReadOnlyList<Reply> theirs = oracle.Run(requests);
+        Reply[] theirs = redis.Run(requests, version);
         StringBuilder differences = new();
         int count = 0;
         for (int i = 0; i < requests.Length; i++)
         {
             Reply ours = local.Run(requests[i]);
-            if (ours.Raw.AsSpan().SequenceEqual(theirs[i].Raw) || NewerReplies.Explain(requests[i], ours, theirs[i]))
+            if (rules.AreAlike(requests[i], ours, theirs[i]))
                 continue;
             count++;
             differences.Append($"{Lines[i]}\n   ours: {ours}\n  redis: {theirs[i]}\n");

@@ -34,7 +34,6 @@ internal sealed class ScriptNumberTests
     public void A_double_in_a_reply_is_written_as_all_others(string number, string text)
     {
         using LocalExecutor node = new();
-        node.Writer.UsesRedis70Format = false;
         Assert.That(node.Run("EVAL", $"return {{double = {number}}}", "0").AsString, Is.EqualTo(text));
     }
 }

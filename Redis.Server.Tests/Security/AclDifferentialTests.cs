@@ -97,16 +97,14 @@ internal sealed class AclDifferentialTests : SingleNode
     {
         foreach (int version in (int[])[2, 3])
         {
-            using OracleConnection oracle = OracleServer.Connect(version);
             using TestClient ours = await ConnectAsync();
             if (version == 3)
                 await ours.AskAsync("HELLO", "3");
             Request request = new(line.Split(' '));
             // What earlier requests left in the log is not compared.
-            oracle.Run([new Request("ACL", "LOG", "RESET")]);
             await ours.AskAsync("ACL", "LOG", "RESET");
-            NewerReplies.AssertAlike(line, ReplyText.Of((await ours.PipelineAsync([request]))[0]),
-                ReplyText.Of(oracle.Run([request])[0]));
+            ReferenceRedis.AssertReply((await ours.PipelineAsync([request]))[0], version,
+                new Request("ACL", "LOG", "RESET"), request);
         }
     }
 

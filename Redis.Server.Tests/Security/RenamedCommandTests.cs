@@ -16,7 +16,7 @@ internal sealed class RenamedCommandTests()
         Assert.That(await client.AskAsync("SET", "a", "2"),
             Is.EqualTo("-ERR unknown command 'SET', with args beginning with: 'a' '2' "));
         Assert.That(await client.AskAsync("FLUSHALL"),
-            Is.EqualTo("-ERR unknown command 'FLUSHALL', with args beginning with: "));
+            Is.EqualTo("-ERR unknown command 'FLUSHALL'"));
         Assert.That(await client.AskAsync("b840fc02", "GET", "port"), Is.EqualTo($"[$port, ${Node.Port}]"));
         Reply[] replies = await client.PipelineAsync(
             [new("MULTI"), new("put", "a", "3"), new("GET", "a"), new("b840fc02", "GET", "port"), new("EXEC")]);

@@ -165,7 +165,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     [TestCase("SHUTDOWN NONSENSE")]
     [TestCase("SHUTDOWN SAVE NOSAVE")]
     [TestCase("SHUTDOWN NOW ABORT")]
-    [TestCase("LOLWUT")]
+    [TestCase("LOLWUT VERSION 1")]
     [TestCase("LOLWUT VERSION x")]
     [TestCase("MODULE HELP")]
     [TestCase("MODULE NONSENSE")]
@@ -187,10 +187,8 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     [TestCase("CONFIG REWRITE")]
     public async Task Texts_match_Redis(string line)
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
         using TestClient client = await ConnectAsync();
-        NewerReplies.AssertAlike(line, await client.AskAsync(line.Split(' ')),
-            ReplyText.Of(oracle.Run([new Request(line.Split(' '))])[0]));
+        ReferenceRedis.AssertReply(await client.CallAsync(line.Split(' ')), 2, new Request(line.Split(' ')));
     }
 
     /// <summary>

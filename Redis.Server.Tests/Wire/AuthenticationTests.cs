@@ -37,7 +37,7 @@ internal sealed class AuthenticationTests() : SingleNode("--requirepass", Passwo
         Assert.That(await client.AskAsync(line.Split(' ')), Is.EqualTo(NoAuth));
     }
 
-    [TestCase("NONSENSE", "-ERR unknown command 'NONSENSE', with args beginning with: ")]
+    [TestCase("NONSENSE", "-ERR unknown command 'NONSENSE'")]
     [TestCase("GET", "-ERR wrong number of arguments for 'get' command")]
     [TestCase("EXEC", "-EXECABORT Transaction discarded because of: NOAUTH Authentication required.")]
     public async Task UnauthenticatedClients_GetTheSameErrorsAsInRedis(string line, string error)

@@ -67,20 +67,18 @@ internal sealed class ProtocolErrorTests : SingleNode
     public async Task AnInput_IsAnsweredAsRedisDoes(string input)
     {
         string request = $"{input}*2\r\n$4\r\nECHO\r\n${Last.Length}\r\n{Last}\r\n";
-        string expected = await ExchangeAsync(OracleServer.Port, request);
-        Assert.That(await ExchangeAsync(Node.Port, request), Is.EqualTo(expected));
+        string ours = await ExchangeAsync(Node.Port, request);
+        ReferenceRedis.Check(redis =>
+            Assert.That(ours, Is.EqualTo(redis.Converse(request, port => ExchangeAsync(port, request)))));
     }
 
-    [TestCase("PING ")]
-    [TestCase("*")]
-    [TestCase("*1\r\n$")]
-    public async Task ALineWithoutEnd_IsCutOff(string start)
-    {
-        string request = start + new string('1', 70_000);
-        string expected = await ExchangeAsync(OracleServer.Port, request);
-        Assert.That(expected, Does.Contain("too big").And.Contain("(closed)"));
-        Assert.That(await ExchangeAsync(Node.Port, request), Is.EqualTo(expected));
-    }
+    /// <summary>The texts are those of Redis 7.0; 8.8 keeps waiting for the end of a bulk count.</summary>
+    [TestCase("PING ", "inline request")]
+    [TestCase("*", "mbulk count string")]
+    [TestCase("*1\r\n$", "bulk count string")]
+    public async Task ALineWithoutEnd_IsCutOff(string start, string what) =>
+        Assert.That(await ExchangeAsync(Node.Port, start + new string('1', 70_000)),
+            Is.EqualTo($"-ERR Protocol error: too big {what}\r\n(closed)"));
 
     /// <summary>
     /// Returns all output until the last request is answered or the connection closes, and whether it closed.

@@ -41,8 +41,14 @@ internal sealed class TransactionRefusalTests : SingleNode
     public async Task ARefusal_CountsAsInRedis(string line)
     {
         using TestClient client = await ConnectAsync();
-        using TestClient oracle = await TestClient.ConnectAsync(OracleServer.Port);
-        Assert.That(await TransactionAsync(client, line), Is.EqualTo(await TransactionAsync(oracle, line)));
+        string ours = await TransactionAsync(client, line);
+        ReferenceRedis.Check(redis => Assert.That(ours, Is.EqualTo(redis.Converse(line, AskRedisAsync))));
+
+        async Task<string> AskRedisAsync(int port)
+        {
+            using TestClient oracle = await TestClient.ConnectAsync(port);
+            return await TransactionAsync(oracle, line);
+        }
     }
 
     /// <summary>The reply to the command in the middle, to EXEC, and what the key holds then.</summary>

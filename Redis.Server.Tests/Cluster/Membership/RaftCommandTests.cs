@@ -30,7 +30,7 @@ internal sealed class RaftCommandTests() : SharedCluster(3)
     [TestCase("RAFT.NODESHUTDOWN", "ERR wrong number of arguments for 'raft.nodeshutdown' command")]
     [TestCase("RAFT.NODESHUTDOWN 99", "ERR invalid node id")]
     [TestCase("RAFT", "ERR wrong number of arguments for 'raft' command")]
-    [TestCase("RAFT NONSENSE", "ERR unknown command 'NONSENSE', with args beginning with: ")]
+    [TestCase("RAFT NONSENSE", "ERR unknown command 'NONSENSE'")]
     [TestCase("RAFT.DEBUG", "ERR wrong number of arguments for 'raft.debug' command")]
     [TestCase("RAFT.DEBUG NONSENSE", "ERR invalid debug subcommand")]
     [TestCase("RAFT.DEBUG EXEC", "ERR wrong number of arguments for 'raft.debug' command")]

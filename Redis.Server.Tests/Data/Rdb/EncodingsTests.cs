@@ -121,19 +121,19 @@ internal sealed class EncodingsTests
     /// <summary>Restores the value here and in redis-server, and compares what a read answers.</summary>
     private static void AssertAlike(RdbType type, Action<RdbOutput> write, string command, params string[] rest)
     {
-        using OracleConnection oracle = OracleServer.Connect(2);
-        oracle.Run([new Request("FLUSHALL")]);
         using LocalExecutor local = new();
-        Request read = new([command, "key", .. rest]);
-        Assert.That(oracle.Run([RestoreOf(type, write)])[0].AsString,
-            Is.EqualTo("OK"), $"{type}: the payload is one that redis-server takes");
+        Request read = new([command, "key", .. rest]), encoding = new("OBJECT", "ENCODING", "key");
         Restore(local, type, write);
         bool isOrdered = command != "HGETALL";
-        string[] expected = Texts(oracle.Run([read])[0]);
-        Assert.That(expected, Is.Not.Empty);
-        Assert.That(Pairs(Texts(local.Run(read)), isOrdered), Is.EqualTo(Pairs(expected, isOrdered)), $"{type}");
-        Assert.That(local.Run("OBJECT", "ENCODING", "key").AsString,
-            Is.EqualTo(oracle.Run([new Request("OBJECT", "ENCODING", "key")])[0].AsString), $"{type}");
+        ReferenceRedis.Check(redis =>
+        {
+            Reply[] theirs = redis.Run([RestoreOf(type, write), read, encoding]);
+            Assert.That(theirs[0].AsString, Is.EqualTo("OK"), $"{type}: the payload is one that redis-server takes");
+            string[] expected = Texts(theirs[1]);
+            Assert.That(expected, Is.Not.Empty);
+            Assert.That(Pairs(Texts(local.Run(read)), isOrdered), Is.EqualTo(Pairs(expected, isOrdered)), $"{type}");
+            Assert.That(local.Run(encoding).AsString, Is.EqualTo(theirs[2].AsString), $"{type}");
+        });
     }
 
     private static void Restore(LocalExecutor local, RdbType type, Action<RdbOutput> write) =>

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Redis.Server.Engine;
 
 namespace Redis.Server.Tests.Harness;
@@ -8,20 +7,9 @@ namespace Redis.Server.Tests.Harness;
 /// differences in the replies or the resulting data. A second executor, muted like a follower's, must end with the same
 /// digest.
 /// </summary>
-internal sealed class Comparison : IDisposable
+internal sealed class Comparison(IEnumerable<CommandFamily> families, ReferenceRedis redis)
 {
-    private readonly OracleRelease _release;
-    private readonly OracleConnection _oracle2;
-    private readonly OracleConnection _oracle3;
-    private readonly ReplyTable _rules;
-
-    public Comparison(IEnumerable<CommandFamily> families, OracleRelease release = OracleRelease.Redis70)
-    {
-        _release = release;
-        _oracle2 = OracleServer.Connect(2, release);
-        _oracle3 = OracleServer.Connect(3, release);
-        _rules = new ReplyTable(families, release);
-    }
+    private readonly ReplyTable _rules = new(families, redis.Release);
 
     /// <summary>Number of commands compared so far.</summary>
     public int Commands { get; private set; }
@@ -31,11 +19,10 @@ internal sealed class Comparison : IDisposable
     /// </summary>
     public string? FindDifference(IReadOnlyList<Request> requests, int version)
     {
-        long started = Stopwatch.GetTimestamp();
-        using LocalExecutor local = new(_release), follower = new(_release);
+        using LocalExecutor local = new(redis.Release), follower = new(redis.Release);
         local.Writer.Version = version;
         follower.Writer.IsMuted = true;
-        follower.Now = local.Now;
+        follower.Now = local.Now = redis.TimeOf(requests, version);
         List<Request> all = [.. requests];
         List<Reply> ours = [];
         foreach (Request request in requests)
@@ -51,9 +38,8 @@ internal sealed class Comparison : IDisposable
         }
 
         Commands += requests.Count;
-        OracleConnection oracle = version == 3 ? _oracle3 : _oracle2;
-        List<Reply> theirs = oracle.Run([new Request("FLUSHALL"), .. all]).Skip(1).ToList();
-        _rules.Delay = (long)Stopwatch.GetElapsedTime(started).TotalMilliseconds;
+        Reply[] theirs = redis.Run(requests, version, all.Skip(requests.Count));
+        _rules.Delay = redis.EndOf(requests, version) - local.Now;
         for (int i = 0; i < all.Count; i++)
         {
             if (!_rules.AreAlike(all[i], ours[i], theirs[i]))
@@ -62,12 +48,6 @@ internal sealed class Comparison : IDisposable
 
         Digest digest = Digest.Of(local.Databases), replica = Digest.Of(follower.Databases);
         return digest.Equals(replica) ? null : $"{Lines(requests)}\nleader's digest {digest}, follower's {replica}";
-    }
-
-    public void Dispose()
-    {
-        _oracle2.Dispose();
-        _oracle3.Dispose();
     }
 
     public static string Describe(IReadOnlyList<Request> requests, int version, Request request, Reply ours,

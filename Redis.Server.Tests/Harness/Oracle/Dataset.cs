@@ -28,7 +28,8 @@ internal static class Dataset
     {
         Reply keys = ask(new Request("KEYS", "*"));
         yield return new Request("KEYS", "*");
-        foreach (byte[] key in keys.Elements.Select(element => element.Text))
+        // Sorted, so that recordings do not depend on the order of our table.
+        foreach (byte[] key in keys.Elements.OrderBy(k => k.AsString, StringComparer.Ordinal).Select(k => k.Text))
         {
             yield return Of("TYPE", key);
             yield return new Request(["OBJECT"u8.ToArray(), "ENCODING"u8.ToArray(), key]);

@@ -20,11 +20,11 @@ internal sealed class LocalExecutor : IDisposable
 
     /// <param name="more">Commands besides the server's own.</param>
     public LocalExecutor(params Command[] more)
-        : this(OracleRelease.Redis70, more)
+        : this(OracleRelease.Redis88, more)
     {
     }
 
-    /// <param name="release">The Redis release whose replies it gives.</param>
+    /// <param name="release">The Redis release whose replies it gives; 7.0 is the mode of old logs.</param>
     /// <param name="more">Commands besides the server's own.</param>
     public LocalExecutor(OracleRelease release, params Command[] more)
     {

@@ -20,6 +20,7 @@ internal static class NewerReplies
         new("the version itself", @"(?<=\$|ver\. )(7\.0\.15|7\.4\.1|8\.8\.0)", "x.y"),
         new("and as a number", ":(458767|459777|526336)", ":version"),
         new("every HELP ends in other words", "Prints? this help", "This help"),
+        new("an unknown command without arguments lists none", ", with args beginning with: (?!')", ""),
         new("a refusal names the user", @"(this|This|User) (user|\S+) has no permissions to run",
             "this user may not run"),
         new("and so does ACL DRYRUN", @"(This|User) (user|\S+) has no permissions to access",

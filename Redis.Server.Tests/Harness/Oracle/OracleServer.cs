@@ -61,7 +61,8 @@ internal sealed class OracleServer
             server.Stop();
     }
 
-    private static int PortOf(OracleRelease release) => Running.GetOrAdd(
+    /// <summary>The port of a server of that release, which is started on first use.</summary>
+    public static int PortOf(OracleRelease release) => Running.GetOrAdd(
         (TestContext.CurrentContext.WorkerId ?? "", release), static key => Start(key.Item2))._port;
 
     private static OracleServer Start(OracleRelease release)

@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Redis.Server.Tests.Harness;
 
 /// <summary>
@@ -50,8 +52,14 @@ internal sealed class ReplyTable
         return this;
     }
 
+    /// <summary>Whether a reply is the text of a HELP subcommand, which each server words in its own way.</summary>
+    public static bool IsHelp(Request request, Reply reply) =>
+        request.Args is [_, var subcommand] && Ascii.EqualsIgnoreCase(subcommand, "help"u8)
+            && reply.Elements.Length > 0 && reply.Elements.All(line => line.Kind == '+');
+
     public bool AreAlike(Request request, Reply ours, Reply theirs) =>
         ours.Raw.AsSpan().SequenceEqual(theirs.Raw)
+            || (IsHelp(request, ours) && IsHelp(request, theirs))
             || (_rules.TryGetValue(request.Name, out ReplyRule? rule) && rule.Accepts(ours, theirs))
             || (_release == OracleRelease.Redis70 && NewerReplies.Explain(request, ours, theirs));
 }

@@ -63,4 +63,10 @@ internal static class BitmapFamily
         Newer = Words.Command("BITOP", Words.OneOf("DIFF", "DIFF1", "ANDOR", "ONE", "diff", "one", "DIFF2"), Words.Key,
             Words.Some(1, 4, Words.Key)),
     };
+
+    /// <summary>
+    /// Whether a BITFIELD overflowed. If it still created or grew its string, we report a change and Redis does not.
+    /// </summary>
+    public static bool HasOverflowed(Request request, Reply reply) =>
+        request.Name == "bitfield" && reply.Elements.Any(field => field.IsNull);
 }

@@ -95,7 +95,9 @@ internal sealed class CommandTable
     {
         // As Redis: at most 128 bytes of the name and about as many of the arguments are quoted.
         StringBuilder text = new("ERR unknown command '");
-        text.Append(Encoding.Latin1.GetString(Clip(args[0], 128))).Append("', with args beginning with: ");
+        text.Append(Encoding.Latin1.GetString(Clip(args[0], 128))).Append('\'');
+        if (args.Count > 1)
+            text.Append(", with args beginning with: ");
         int quoted = 0;
         for (int i = 1; i < args.Count && quoted < 128; i++)
         {

@@ -91,6 +91,9 @@ internal static class GroupVersion
     /// <summary>Scripts pass numbers to commands in the shortest round-trip format.</summary>
     public const int ScriptNumbers = 3;
 
+    /// <summary>redis.acl_check_cmd refuses a wrong number of arguments.</summary>
+    public const int PermissionQueryArity = 5;
+
     /// <summary>
     /// Only the most recent EVAL scripts stay cached. Scripts cached before this version stay until SCRIPT FLUSH.
     /// </summary>

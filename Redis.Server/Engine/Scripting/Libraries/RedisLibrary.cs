@@ -336,6 +336,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             command = context.Table.FindSubcommand(command, args[1]);
         if (command == null || command.Since > context.Version)
             return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
+        if (context.Version >= GroupVersion.PermissionQueryArity && !command.Accepts(args.Count))
+            return Fail(lua, "Wrong number of args for redis.acl_check_cmd()");
         // This is only a query, so a denial is not recorded in ACL LOG.
         lua.Push(context.Caller?.CanRun(command, args) != false);
         return 1;

@@ -23,9 +23,9 @@ internal static class StreamReleaseCommand
 
     private static void XNack(CommandContext context, CommandArgs args)
     {
-        if (!StreamGroupCommands.TryFindGroup(context, args, out StreamValue? stream, out StreamGroup? group))
+        if (!context.TryWrite(args[1], out StreamValue? stream))
             return;
-        if (group is null)
+        if (stream?.FindGroup(args[2]) is not { } group)
         {
             context.Reply.NoGroup(args[1], args[2]);
             return;
@@ -42,7 +42,7 @@ internal static class StreamReleaseCommand
         foreach (StreamId id in ids)
         {
             bool isPending = group.TryFindPending(id, out PendingEntry pending);
-            if (!isPending && !(options.AddsPending && stream!.Contains(id)))
+            if (!isPending && !(options.AddsPending && stream.Contains(id)))
                 continue;
             context.Effects?.OnReleased(args[1], group, id, pending.ConsumerName, options.CountAfter(pending));
             group.ReleaseEntry(id, options.CountAfter(pending));
