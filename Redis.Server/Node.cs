@@ -43,7 +43,7 @@ internal sealed class Node : INode
         options.Table.OnApply(
             option => option.Name == "requirepass", _ => ConfiguredUsers.Reconfigure(users, options.Security));
         ILogger scriptLog = loggers.CreateLogger<Scripts>();
-        context.Scripts.Log = (level, text) => scriptLog.Log(ScriptLogLevels[level], "{Text}", text);
+        Scripts.Of(context).Log = (level, text) => scriptLog.Log(ScriptLogLevels[level], "{Text}", text);
         TlsEndpoint tls = new(options, loggers.CreateLogger<TlsEndpoint>());
         TransportDialer dial = (address, cancellation) =>
             tls.DialAsync(address, options.Raft.ConnectionTimeout, options.PeersUseTls, cancellation);
@@ -72,10 +72,10 @@ internal sealed class Node : INode
             UserEntries = state.UserEntries,
             Host = _host,
             Databases = context.Databases,
-            Channels = context.Channels,
+            Channels = Observers.Channels,
             Clients = new ClientRegistry(_host.Membership.Instance),
-            Scripts = context.Scripts,
-            Invalidations = context.Invalidations,
+            Scripts = Scripts.Of(context),
+            Invalidations = Observers.Invalidations,
             Access = _access,
             Membership = _host.Membership,
             Context = context,
@@ -84,12 +84,13 @@ internal sealed class Node : INode
             RequestShutdown = RequestShutdown,
         };
         // Let scripts call commands that describe this node, such as INFO.
-        context.Scripts.NodeLocalHandlers = command => (command as LocalCommand)?.InScript is { } answer
+        Scripts.Of(context).NodeLocalHandlers = command => (command as LocalCommand)?.InScript is { } answer
             ? (args, reply) => answer(services, args, reply) : null;
         users.Deleted += user => _host.ApplyLoop.Post(() => DisconnectClientsOf(user, services));
         users.Changed += (user, _) => _host.ApplyLoop.Post(() => DisconnectSubscribersOf(user, services));
         _listener = new Listener(services);
-        _cleanStop = new CleanStop(_host, _listener, services.Drain, context.Scripts.Monitor, options.Raft, _logger);
+        _cleanStop =
+            new CleanStop(_host, _listener, services.Drain, Scripts.Of(context).Monitor, options.Raft, _logger);
         _host.Ticked += services.SlotIndexer.Tick;
         _host.Ticked += InvalidationRelay.Of(services).OnTick;
         if (options.Raft.FormsAlone)
@@ -97,10 +98,10 @@ internal sealed class Node : INode
         _clientMaintenance = new ClientMaintenance(
             services.Clients, services.SubscriptionBarrier, services.Role, services.Sampler.Sample, options,
             services.Logger);
-        context.Invalidations.FindClient = id => services.Clients.Find(id)?.ApplySide;
-        context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys);
+        Observers.Invalidations.FindClient = id => services.Clients.Find(id)?.ApplySide;
+        Observers.Invalidations.EnforceLimit(options.TrackingTableMaxKeys);
         options.Table.Changed += _ =>
-            _host.ApplyLoop.Post(() => context.Invalidations.EnforceLimit(options.TrackingTableMaxKeys));
+            _host.ApplyLoop.Post(() => Observers.Invalidations.EnforceLimit(options.TrackingTableMaxKeys));
         NotifyAsConfigured(context, options);
         _host.Consensus.StateChanged += change => OnLeaderChanged(services, change);
         _metrics = services.Metrics;
@@ -120,6 +121,8 @@ internal sealed class Node : INode
 
     /// <summary>The replicated state.</summary>
     public CommandContext Context { get; }
+
+    public LocalObservers Observers => _host.ApplyLoop.Observers;
 
     /// <summary>Completes when a shutdown is requested or the Raft host has ended.</summary>
     public Task Ended => EndedAsync();
@@ -193,7 +196,7 @@ internal sealed class Node : INode
 
         // When a script calls a node-local command such as INFO, the reply is recorded in the log, and a replay uses
         // the recorded reply. The error below is used only if the log has no such record.
-        state.Context.Scripts.NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
+        Scripts.Of(state.Context).NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
             ? static (_, reply) => reply.Error("ERR the node is being recovered") : null;
         return (new RaftHost(options, state.Context, state.Users,
             (_, _) => throw new IOException("this node is isolated"), loggers), state.Context);
@@ -249,21 +252,21 @@ internal sealed class Node : INode
     /// Keeps keyspace notifications in line with notify-keyspace-events. Their observer is registered only while the
     /// option is set, so that they cost nothing otherwise.
     /// </summary>
-    private static void NotifyAsConfigured(CommandContext context, ServerOptions options)
+    private void NotifyAsConfigured(CommandContext context, ServerOptions options)
     {
-        KeyspaceNotifications notifications = new(context.Channels, () => options.Data.NotifyKeyspaceEvents);
+        KeyspaceNotifications notifications = new(Observers.Channels, () => options.Data.NotifyKeyspaceEvents);
         options.Table.Changed += _ => Apply();
         Apply();
 
         void Apply()
         {
             bool wanted = (options.Data.NotifyKeyspaceEvents & KeyspaceEventClasses.Channels) != 0;
-            if (wanted && context.Channels.Notifications is null)
+            if (wanted && Observers.Channels.Notifications is null)
                 context.Databases.AddObserver(notifications);
-            else if (!wanted && context.Channels.Notifications is not null)
+            else if (!wanted && Observers.Channels.Notifications is not null)
                 context.Databases.RemoveObserver(notifications);
 
-            context.Channels.Notifications = wanted ? notifications : null;
+            Observers.Channels.Notifications = wanted ? notifications : null;
         }
     }
 
@@ -300,16 +303,16 @@ internal sealed class Node : INode
             // Log entries can also contain internal commands, which clients cannot call.
             CommandTable logCommands =
                 new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, UnblockEntry.Row]);
-            CommandContext context = EngineState.Create(logCommands, users.Replicated, state =>
+            CommandContext context = EngineState.Create(logCommands, users.Replicated, created =>
             {
-                state.Version = GroupVersion.Oldest;
-                state.SnapshotParts.Add(state.Replacement);
-                state.SnapshotParts.Add(GroupOptionState.Of(state));
-                state.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(GroupOptionState.Of(state).Apply);
+                created.Version = GroupVersion.Oldest;
+                created.State.SnapshotParts.Add(DataReplacement.Of(created));
+                created.State.SnapshotParts.Add(GroupOptionState.Of(created));
+                created.State.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(GroupOptionState.Of(created).Apply);
                 foreach (ServerModule module in options.Modules)
-                    module.AddState(state);
+                    module.AddState(created);
 
-                state.SnapshotParts.Add(new AppliedProposalsPart(state.Proposals));
+                created.State.SnapshotParts.Add(new AppliedProposalsPart(AppliedProposalsPart.Of(created)));
             });
             return new State(table, users, userEntries, context);
         }

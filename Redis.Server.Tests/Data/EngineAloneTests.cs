@@ -1,3 +1,4 @@
+using System.Reflection;
 using NUnit.Framework;
 using Redis.Server.Engine;
 
@@ -10,9 +11,36 @@ public sealed class EngineAloneTests
     public void An_entry_changes_the_state_and_leaves_a_reply()
     {
         CommandRunner engine = new(EngineState.Create());
-        engine.Prepare("*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n"u8.ToArray());
-        engine.Apply(new EntryPosition(Term: 1, Index: 1), time: 1000);
+        engine.Apply(engine.Prepare("*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n"u8.ToArray()),
+            new EntryPosition(Term: 1, Index: 1), time: 1000);
         Assert.That(engine.Context.Reply.Written.ToArray(), Is.EqualTo(":1\r\n"u8.ToArray()));
+    }
+
+    [Test]
+    public void AHandler_CannotReadItsNodesObservers()
+    {
+        MemberInfo[] members = typeof(NodeObservers).GetMembers(
+            BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance | BindingFlags.DeclaredOnly);
+        Assert.That(members.Where(member => member is not ConstructorInfo), Is.Not.Empty.And.All.Matches<MemberInfo>(
+            member => member is MethodInfo method && method.ReturnType == typeof(void)
+                && !method.GetParameters().Any(parameter => parameter.ParameterType.IsByRef)));
+    }
+
+    [Test]
+    public void ARead_LeavesNothingForTheNextEntry([Values] bool isRaftEntry)
+    {
+        CommandRunner engine = new(EngineState.Create());
+        ReadOnlyMemory<byte> read =
+            LimitsPayload.Wrap(new ScriptLimits(1, 1, true), "*1\r\n$6\r\nDBSIZE\r\n"u8.ToArray());
+        engine.Read(engine.Prepare(read), default, 0, 0, isByClusterTime: true, client: null, skipsWriteBack: true);
+        Assert.That(engine.Context.Request.ScriptLimits.IsOutOfMemory);
+
+        if (isRaftEntry)
+            engine.ApplyRaftEntry(new EntryPosition(1, 1), time: 1000, beginsTerm: true);
+        else
+            engine.Apply(engine.Prepare(EntryPayload.TickBytes), new EntryPosition(1, 1), time: 1000);
+
+        Assert.That(engine.Context.Request, Is.EqualTo(new CurrentRequest()));
     }
 
     [Test]

@@ -59,11 +59,11 @@ internal sealed class NodeFaultTests
     [Test]
     public void A_defect_in_decoding_an_entry_is_an_error_of_that_entry()
     {
-        CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
+        CommandContext context = new() { Table = new CommandTable(ReplicatedCommands.Rows) };
         CommandRunner runner = new(context);
         byte[] payload = CallerPayload.Build("user guest nonsense"u8, TestClient.Encode(new Request("SET", "k", "v")));
-        runner.Prepare(payload);
-        runner.Apply(new LogEntry(new EntryId(1, 1), EntryType.Application, 1, payload), client: null);
+        runner.Apply(runner.Prepare(payload), new LogEntry(new EntryId(1, 1), EntryType.Application, 1, payload),
+            client: null);
         Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
         Assert.That(context.Databases.Count, Is.Zero);
     }
@@ -71,11 +71,11 @@ internal sealed class NodeFaultTests
     [Test]
     public void A_defect_in_an_unblocked_command_is_an_error_of_that_command()
     {
-        CommandContext context = new() { Databases = new Databases(), Table = new CommandTable(ReplicatedCommands.Rows) };
+        CommandContext context = new() { Table = new CommandTable(ReplicatedCommands.Rows) };
         new CommandRunner(context)
             .Prepare(EntryPayload.TickBytes);
         BlockedClient waiter = new(new EntryPosition(1, 1), 0, RedisType.List, [], [], 0);
-        context.Once.Serve(waiter, Failing(new KeyNotFoundException()), default);
+        context.State.Once.Serve(waiter, Failing(new KeyNotFoundException()), default);
         Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
     }
 

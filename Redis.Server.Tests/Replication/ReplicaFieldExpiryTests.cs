@@ -95,11 +95,10 @@ internal sealed class ReplicaFieldExpiryTests() : FreshCluster(0)
     {
         CommandContext context = new()
         {
-            Databases = new Databases(),
             Table = new CommandTable(Node.Commands),
             Version = GroupVersion.Replication,
         };
-        ReplicaFeed feed = context.ReplicaFeed;
+        ReplicaFeed feed = ReplicaFeed.Of(context);
         feed.Apply(FeedPayload.Build(long.MaxValue));
         string history = feed.Backlog.ReplicationId;
         feed.OnVersionRaised();

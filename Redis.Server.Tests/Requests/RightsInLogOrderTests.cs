@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Requests;
@@ -113,7 +114,8 @@ internal sealed class RightsInLogOrderTests(int lagging)
 
         Assert.That(_ann.Read(), Does.StartWith("-NOPERM"));
         AssertUnchanged();
-        Assert.That(_cluster.Nodes.Select(node => node.Server.Context.Users.Revision), Has.All.EqualTo(2));
+        Assert.That(_cluster.Nodes.Select(node => ReplicatedUsers.Of(node.Server.Context).Revision),
+            Has.All.EqualTo(2));
     }
 
     [Test]

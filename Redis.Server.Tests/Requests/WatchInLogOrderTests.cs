@@ -36,7 +36,7 @@ internal sealed class WatchInLogOrderTests
 
         Assert.That(Exec(client, before), Is.EqualTo("[1]"));
         AssertRuns(1);
-        Assert.That(_cluster.Nodes.Select(each => each.Server.Context.ReplicatedWatches.Count), Has.All.Zero);
+        Assert.That(_cluster.Nodes.Select(each => each.Server.Context.State.ReplicatedWatches.Count), Has.All.Zero);
     }
 
     [Test]
@@ -71,7 +71,7 @@ internal sealed class WatchInLogOrderTests
         SimulatedClient client = BeginUndecidedAtNode2("--raft.proxy-response-timeout 60000");
         _cluster.RunFor((int)ReplicatedWatches.Lifetime + 100);
         _cluster[1].Call("SET other 2");
-        Assert.That(_cluster[1].Server.Context.ReplicatedWatches.Count, Is.Zero);
+        Assert.That(_cluster[1].Server.Context.State.ReplicatedWatches.Count, Is.Zero);
         _cluster[2].WithholdEntries(false);
 
         Assert.That(client.Read(), Is.EqualTo("[1]"));
@@ -165,7 +165,7 @@ internal sealed class WatchInLogOrderTests
         _cluster[1].Call("SET other 1");
         Assert.That(client.Pipeline("MULTI", "INCR runs"), Is.EqualTo(new[] { "OK", "QUEUED" }));
         client.Send("EXEC");
-        _cluster.RunUntil(() => _cluster[3].Server.Context.ReplicatedWatches.Count == 1);
+        _cluster.RunUntil(() => _cluster[3].Server.Context.State.ReplicatedWatches.Count == 1);
         return client;
     }
 

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Engine;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
@@ -26,7 +27,7 @@ internal sealed class CoordinatorTests
         foreach (SimulatedNode node in _shards.Cluster.Nodes.Where(node => proxy == "yes" || node.IsLeader))
         {
             Assert.That(node.Call($"ACL SETUSER user{node.Id} on"), Is.EqualTo("OK"));
-            Assert.That(_shards.Groups.Select(group => group.Leader!.Server.Context.Users.Names),
+            Assert.That(_shards.Groups.Select(group => ReplicatedUsers.Of(group.Leader!.Server.Context).Names),
                 Is.All.Contains($"user{node.Id}"));
         }
     }

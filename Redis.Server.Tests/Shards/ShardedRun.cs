@@ -139,9 +139,9 @@ internal sealed class ShardedRun : IDisposable
                 break;
             case 5:
                 Partition(group, other);
-                long epoch = _shards[group].Leader?.Server.Context.Shards.Coordination.Position.Epoch ?? 0;
+                long epoch = SimulatedShards.StateOf(_shards[group].Leader)?.Coordination.Position.Epoch ?? 0;
                 Count("takeovers", _shards[group].Call("RAFT.SHARDGROUP TAKEOVER") == "OK"
-                    && _shards[group].Leader?.Server.Context.Shards.Coordination.Position.Epoch > epoch);
+                    && SimulatedShards.StateOf(_shards[group].Leader)?.Coordination.Position.Epoch > epoch);
                 break;
             default:
                 _cluster.Network.Heal();
@@ -272,7 +272,7 @@ internal sealed class ShardedRun : IDisposable
     private void CheckOwners(SimulatedNode node)
     {
         int group = GroupOf(node);
-        ShardState state = node.Server.Context.Shards;
+        ShardState state = ShardState.Of(node.Server.Context);
         ShardTable? table = state is { IsRestored: false, Table: { } known } && known.Own.Id == _shards[group].Id
             ? known : null;
         if (node.AppliedIndex <= _tables[group].Index || node.HasBlockedThread)

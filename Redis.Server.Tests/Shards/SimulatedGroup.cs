@@ -36,7 +36,7 @@ internal sealed class SimulatedGroup : IDisposable
 
     public ShardNode Node => new($"{Id}00000001", Address);
 
-    public ShardState State => _replicas[0].Context.Shards;
+    public ShardState State => ShardState.Of(_replicas[0].Context);
 
     public Redis.Server.Engine.Keyspace Keyspace => _replicas[0].Context.Keyspace;
 
@@ -80,18 +80,18 @@ internal sealed class SimulatedGroup : IDisposable
     {
         RdbExtras extras = new();
         State.Save(extras);
-        _replicas[1].Context.Shards.Restore(extras);
+        ShardState.Of(_replicas[1].Context).Restore(extras);
     }
 
     public bool AreReplicasEqual() =>
         Digest.Of(_replicas[0].Context.Keyspace).Equals(Digest.Of(_replicas[1].Context.Keyspace))
         && State.Moving.Keys.Select(Encoding.Latin1.GetString).Order()
-            .SequenceEqual(_replicas[1].Context.Shards.Moving.Keys.Select(Encoding.Latin1.GetString).Order());
+            .SequenceEqual(ShardState.Of(_replicas[1].Context).Moving.Keys.Select(Encoding.Latin1.GetString).Order());
 
     public void Dispose()
     {
         foreach (Replica replica in _replicas)
-            replica.Context.Scripts.Dispose();
+            Scripts.Of(replica.Context).Dispose();
     }
 
     private long Time => 1_700_000_000_000 + Math.Max(Clock, _index);
@@ -124,16 +124,15 @@ internal sealed class SimulatedGroup : IDisposable
         public string Apply(in LogEntry entry)
         {
             Context.Reply.Clear();
-            Runner.Prepare(entry.Payload);
-            Runner.Apply(entry, client: null);
+            Runner.Apply(Runner.Prepare(entry.Payload), entry, client: null);
             return Answer();
         }
 
         public string Read(byte[] payload, EntryId at)
         {
             Context.Reply.Clear();
-            Runner.Prepare(payload);
-            Runner.Read(at.Position, Context.Now, Context.Now, isByClusterTime: true, client: null);
+            Runner.Read(Runner.Prepare(payload), at.Position, Context.Now, Context.Now, isByClusterTime: true,
+                client: null);
             return Answer();
         }
 

@@ -23,7 +23,7 @@ internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<Sim
         get
         {
             cluster.RunUntil(() => Leader is not null);
-            return Leader!.Server.Context.Shards;
+            return ShardState.Of(Leader!.Server.Context);
         }
     }
 
@@ -130,9 +130,11 @@ internal sealed class SimulatedShards : IDisposable
     /// Lets time pass until no group is fenced, and all follow one coordinator and have its metadata.
     /// </summary>
     public void Settle() => Cluster.RunUntil(() => Groups.Select(group =>
-        group.Leader?.Server.Context.Shards
+        StateOf(group.Leader)
             is { Fence: not (Fence.Restored or Fence.Joining), Coordination.Coordinator: not null } state
             ? state.Coordination.Position : null).Distinct().ToArray() is [not null]);
+
+    public static ShardState? StateOf(SimulatedNode? node) => node is null ? null : ShardState.Of(node.Server.Context);
 
     /// <summary>Cuts the connections between two groups, until the network is healed.</summary>
     public void Cut(int one, int other)

@@ -134,7 +134,7 @@ internal sealed class GeneratedRun : IDisposable
         string info = client.Call("INFO clients"), list = client.Call("CLIENT LIST");
         string[] counts = ["blocked", "tracking", "pubsub", "watching"];
         if (!counts.All(name => info.Contains($"\n{name}_clients:0\r", StringComparison.Ordinal))
-            || list.Split(" addr=10.0.0.100:").Length != 2 || !node.Server.Context.Channels.IsEmpty
+            || list.Split(" addr=10.0.0.100:").Length != 2 || !node.Server.Observers.Channels.IsEmpty
             || node.Server.Context.Databases.Blocked.Count > 0)
         {
             throw new SimulationException("leak", $"n{node.Id}: {info} {list}".ReplaceLineEndings(" "));
@@ -158,8 +158,8 @@ internal sealed class GeneratedRun : IDisposable
     /// <summary>At rest, the replicated counts are those of the clients that are subscribed.</summary>
     private void CheckSubscriberCounts()
     {
-        Channels[] nodes = [.. _cluster.Members.Select(node => node.Server.Context.Channels)];
-        SubscriberCounts counts = _cluster.Leader.Server.Context.SubscriberCounts;
+        Channels[] nodes = [.. _cluster.Members.Select(node => node.Server.Observers.Channels)];
+        SubscriberCounts counts = SubscriberCounts.Of(_cluster.Leader.Server.Context);
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
         {
             foreach (byte[] name in nodes.SelectMany(node => node.NamesOf(kind)).Concat(counts.NamesOf(kind)))

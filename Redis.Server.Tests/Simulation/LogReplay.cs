@@ -173,7 +173,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     private bool MayBeRead(Operation operation) => operation.Command switch
     {
         null or LocalCommand => true,
-        ScriptCommand { Name: "fcall" } call => call.IsRead(engine.Context.Scripts, engine.Parse(operation.Frame)),
+        ScriptCommand { Name: "fcall" } call => call.IsRead(Scripts.Of(engine.Context), engine.Parse(operation.Frame)),
         Command command => !command.EntersLog || command is ScriptCommand,
     };
 

@@ -26,14 +26,14 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     /// <param name="file">An imported file or a snapshot to begin with.</param>
     public OracleEngine(List<LogEntry> log, byte[]? file)
     {
-        Context.Scripts.Monitor.Host = new LoggedScriptAnswers(log);
-        Context.Scripts.NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
+        Scripts.Of(Context).Monitor.Host = new LoggedScriptAnswers(log);
+        Scripts.Of(Context).NodeLocalHandlers = static command => command is LocalCommand { InScript: not null }
             ? static (_, reply) => reply.Error("ERR the leader's reply replaces this one") : null;
         if (file is not null)
             Load(file);
 
         Context.Reply = _reply;
-        Context.Waiting.Replies = this;
+        Context.State.Waiting.Replies = this;
         _runner = new CommandRunner(Context);
     }
 
@@ -67,8 +67,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         ReadOnlyMemory<byte> payload = entry.Payload;
         ProposalId name = entry.Type == EntryType.Application ? ProposalIdPayload.Header.Remove(ref payload) : default;
         (Last, Time) = (entry.Id.Position, entry.Time);
-        Context.Waiting.SessionId = name.Session;
-        Context.Proposals.Add(name.Session, name.Sequence);
+        Context.State.Waiting.SessionId = name.Session;
+        AppliedProposalsPart.Of(Context).Add(name.Session, name.Sequence);
         if (entry.Type != EntryType.Application)
         {
             _runner.Observe(entry);
@@ -87,12 +87,11 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         }
 
         Begin(_reply, operation);
-        _runner.Prepare(payload);
-        _runner.Apply(entry with { Payload = payload }, client: null);
+        _runner.Apply(_runner.Prepare(payload), entry with { Payload = payload }, client: null);
         if (_reply.Written.IndexOf("ERR internal error"u8) >= 0)
             throw new SimulationException("exception", $"entry {entry.Id} throws: {operation}");
 
-        if (operation is not null && Context.Waiting.IsWaiting)
+        if (operation is not null && Context.State.Waiting.IsWaiting)
             _blocked[entry.Id.Position] = (operation, outcome!);
         else
             outcome?.Reply = _reply.Written.ToArray();
@@ -111,15 +110,15 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
             request = CallerPayload.Build(CallerCache.Serialize(user, Context.Version), request.Span);
 
         Begin(_reply, operation);
-        _runner.Prepare(DatabasePayload.Wrap(operation.Session.Database, request));
-        _runner.Read(Last, clusterTime, now, isByClusterTime: !isDueByNow, client: null);
+        _runner.Read(_runner.Prepare(DatabasePayload.Wrap(operation.Session.Database, request)),
+            Last, clusterTime, now, isByClusterTime: !isDueByNow, client: null);
         Context.Databases.Now = Time;
         return isDueByNow && Context.Databases.SawExpiredKey ? null : _reply.Written.ToArray();
     }
 
     public void Dispose()
     {
-        Context.Scripts.Dispose();
+        Scripts.Of(Context).Dispose();
         _reply.Dispose();
         _late.Dispose();
     }
@@ -157,7 +156,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         Databases loaded = new();
         reader.Load(loaded);
         Context.Databases.ReplaceWith(loaded);
-        foreach (ISnapshotPart part in Context.SnapshotParts)
+        foreach (ISnapshotPart part in Context.State.SnapshotParts)
             part.Restore(reader.Extras);
     }
 

@@ -135,7 +135,8 @@ internal sealed class ReservationTests
     {
         _cluster = SimulatedCluster.Start();
         StringBuilder effects = new();
-        _cluster[3].Server.Context.EffectStream.EntryApplied += data => effects.Append(Encoding.ASCII.GetString(data));
+        EffectStream.Of(_cluster[3].Server.Context).EntryApplied += data =>
+            effects.Append(Encoding.ASCII.GetString(data));
         ReserveAtSilentNode("BRPOP jobs 0", "LPUSH jobs a");
         AwaitNoWaiters();
         _cluster.RunFor(50);

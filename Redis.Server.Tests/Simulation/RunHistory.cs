@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Simulation;
 internal readonly record struct StateDigest(Digest Data, int Waiters, long FunctionBytes)
 {
     public static StateDigest Of(CommandContext state) =>
-        new(Digest.Of(state.Databases), state.Databases.Blocked.Count, state.Scripts.Libraries.Bytes);
+        new(Digest.Of(state.Databases), state.Databases.Blocked.Count, Scripts.Of(state).Libraries.Bytes);
 }
 
 /// <summary>What a generated run has recorded for the checks that follow it.</summary>

@@ -80,14 +80,14 @@ public sealed class SimulatedMembershipTests
         using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster[1].Call("ACL SETUSER ann on");
         cluster.Converge();
-        cluster[2].Server.Context.Users.Revision = 0;
+        ReplicatedUsers.Of(cluster[2].Server.Context).Revision = 0;
         SetVersion(cluster, GroupVersion.ProposalIds);
 
         cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposeAsLeader(
             [EntryPayload.Version, GroupVersion.OrderedRights], _ => { }));
         cluster.RunFor(500);
 
-        Assert.That(cluster.Nodes.Select(node => node.Server.Context.Users.Revision), Has.All.Zero);
+        Assert.That(cluster.Nodes.Select(node => ReplicatedUsers.Of(node.Server.Context).Revision), Has.All.Zero);
     }
 
     [Test]
@@ -96,7 +96,6 @@ public sealed class SimulatedMembershipTests
         RdbExtras extras = [];
         GroupVersionPart part = new(new CommandContext
         {
-            Databases = new Databases(),
             Table = new CommandTable(ReplicatedCommands.Rows),
             Version = GroupVersion.Newest + 1,
         });
@@ -111,7 +110,6 @@ public sealed class SimulatedMembershipTests
         RdbExtras extras = [];
         CommandContext context = new()
         {
-            Databases = new Databases(),
             Table = new CommandTable(ReplicatedCommands.Rows),
             Version = version,
         };

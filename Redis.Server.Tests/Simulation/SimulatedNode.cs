@@ -130,7 +130,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : IDisposa
         Disk.Crash(kind, cluster.Random);
         cluster.Network.OnProcessEnded(process, hasPower: kind == CrashKind.Killed);
         process.CleanUp(() => server.DisposeAsync().AsTask().Wait());
-        cluster.Scheduler.After(TimeSpan.Zero, null, server.Context.Scripts.Dispose); // once its threads have unwound
+        // Once its threads have unwound.
+        cluster.Scheduler.After(TimeSpan.Zero, null, Scripts.Of(server.Context).Dispose);
     });
 
     /// <summary>Asks the process to stop, as SIGTERM does. It ends as time passes.</summary>

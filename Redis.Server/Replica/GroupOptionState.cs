@@ -32,7 +32,8 @@ internal sealed class GroupOptionState : ISnapshotPart
 
     public bool IsEmpty => _configurations.Count == 0;
 
-    public static GroupOptionState Of(CommandContext context) => context.Parts.Get(static _ => new GroupOptionState());
+    public static GroupOptionState Of(CommandContext context) =>
+        context.State.Parts.Get(static _ => new GroupOptionState());
 
     public static byte[] BuildEntry(
         int node, bool leads, OptionValues configuration, OptionValues overrides, OptionValues defaults) =>

@@ -42,7 +42,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
         TimeProvider time = Platform.Time;
         _time = new ClusterClock(() => Clocks.MajorityTime, time.Milliseconds);
         CommandRunner engine = new(context, Meter, exception => _logger.LogCritical(
-            exception, "Entry {Entry} failed because of a bug. Please report the following", context.Entry));
+            exception, "Entry {Entry} failed because of a bug. Please report the following", context.Step.Entry));
         ApplyLoop = new ServerApplyLoop(engine, Meter, users, this);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
@@ -123,7 +123,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
     public GroupUpgrade Upgrade => _upgrade;
 
-    public long UsedMemory => _context.Databases.UsedMemory + _context.Scripts.Bytes;
+    public long UsedMemory => _context.Databases.UsedMemory + Scripts.Of(_context).Bytes;
 
     public bool IsOutOfMemory => _options.Data.MaxMemory is > 0 and long limit && UsedMemory > limit;
 
@@ -226,7 +226,7 @@ internal sealed class RaftHost : IServerHost, IApplyLoopHost, IConsensusHost, IP
 
         // The node may have been in the middle of receiving a dataset that replaces all keys. That transfer can never
         // finish now, so discard the partial copy.
-        ApplyLoop.Invoke(_context.Replacement.DropCopy);
+        ApplyLoop.Invoke(DataReplacement.Of(_context).DropCopy);
         return Ended.IsCompleted ? "the state could not be restored"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }

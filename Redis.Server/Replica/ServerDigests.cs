@@ -32,7 +32,7 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
         }
 
         long began = Platform.Timestamp;
-        _view = new DigestView(context.Databases, context.SnapshotParts, applyLoop.ClusterTime);
+        _view = new DigestView(context.Databases, context.State.SnapshotParts, applyLoop.ClusterTime);
         _cost = Platform.ElapsedSince(began);
         if (Slice(done))
             return;

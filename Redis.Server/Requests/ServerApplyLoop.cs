@@ -37,10 +37,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         _meter = meter;
         _responder = new Responder(this, runner, meter, host);
         Blocked = new BlockedRequests(this, _context, _responder, users, host);
-        ScriptAnswers = new ScriptAnswers(_context.Scripts.Monitor, host);
-        _context.Scripts.Monitor.Host = new ScriptHost(this, runner, _responder, ScriptAnswers, meter, host);
-        _context.CallMeter = meter;
+        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, host);
+        Scripts.Of(_context).Monitor.Host = new ScriptHost(this, runner, _responder, ScriptAnswers, meter, host);
+        Observers.CallMeter = meter;
     }
+
+    public LocalObservers Observers => _runner.Observers;
 
     public BlockedRequests Blocked { get; }
 
@@ -129,7 +131,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
     /// </summary>
     public void OnSnapshotInstalled(RaftSnapshot snapshot)
     {
-        _context.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
+        Observers.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
         _runner.BookkeepingEntries = 0;
         ScriptAnswers.Resume(isStateComplete: true);
         _context.Observe(snapshot.Configuration);
@@ -213,7 +215,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         _responder.EndBatch();
         if (hasApplied)
         {
-            Volatile.Write(ref _nextDue, _context.NextDueTime);
+            Volatile.Write(ref _nextDue, _runner.NextDueTime);
             _host.OnApplied();
         }
     }
@@ -244,20 +246,20 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         RequestStream? stream = work.Stream;
         ClientRequest? request = stream is null ? null : _responder.AdvanceTo(stream, work.Number, entry.Time);
         _responder.BeginReply(stream);
-        _context.Waiting.SessionId = work.Proposal.Session;
-        _context.Proposals.Add(work.Proposal.Session, work.Proposal.Sequence);
+        _context.State.Waiting.SessionId = work.Proposal.Session;
+        AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
         if (entry.Type != EntryType.Application)
         {
             ApplyRaftEntry(entry);
         }
-        else if (!_runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments)
-            && isInline)
-        {
-            return false; // Prepare has found the command too slow to run inline
-        }
         else
         {
-            _runner.Apply(entry, stream);
+            PreparedRequest prepared =
+                _runner.Prepare(entry.Payload, request?.Command, request is null ? default : request.Arguments);
+            if (!prepared.IsQuick && isInline)
+                return false;
+
+            _runner.Apply(prepared, entry, stream);
             if (!ScriptAnswers.OnApplied(entry))
             {
                 Skip(work); // the entry was a script that was abandoned halfway
@@ -271,7 +273,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
         // may be gone. Tell the reconciler, which removes blocked commands that have lost their clients.
         if (request is not null)
             Answer(stream!, request, entry);
-        else if (_context.Waiting.IsWaiting)
+        else if (_context.State.Waiting.IsWaiting)
             Blocked.Reconciler?.OnWaiterWithoutClient(work.Proposal.Session);
 
         PayloadBlock.Release(entry.Payload);
@@ -312,12 +314,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>, IApplyLoop
 
             _context.Reply.NullArray();
         }
-        else if (_context.Waiting.IsWaiting)
+        else if (_context.State.Waiting.IsWaiting)
         {
             Blocked.Add(entry.Id.Position, stream, write, entry.Payload);
             return;
         }
-        else if (_context.Slots is not null && (_responder.TryRedirect(stream, entry.Payload)
+        else if (_context.State.Slots is not null && (_responder.TryRedirect(stream, entry.Payload)
             || _host.Router?.TryHoldReply(stream, _context.Reply) == true))
         {
             // With sharding: the request belongs to another group, or the reply waits until all groups have the change.

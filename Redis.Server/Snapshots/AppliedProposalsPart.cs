@@ -10,6 +10,9 @@ internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapsh
 {
     private const string Field = "raft-proposals";
 
+    public static AppliedProposals Of(CommandContext context) =>
+        context.State.Parts.Get(static _ => new AppliedProposals());
+
     public void Save(RdbExtras extras)
     {
         if (proposals.HasRecords)
@@ -25,12 +28,4 @@ internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapsh
     }
 
     public void Restore(RdbExtras extras) => proposals.Restore(extras.Find(Field));
-}
-
-internal static class AppliedProposalsExtensions
-{
-    extension(CommandContext context)
-    {
-        public AppliedProposals Proposals => context.Parts.Get(static _ => new AppliedProposals());
-    }
 }

@@ -240,10 +240,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     {
         context.Databases.InvalidateWatches();
         context.Databases.ReplaceWith(loaded);
-        foreach (ISnapshotPart part in context.SnapshotParts)
+        foreach (ISnapshotPart part in context.State.SnapshotParts)
             part.Restore(extras);
 
-        context.Waiting.Replies?.OnStateReplaced();
+        context.State.Waiting.Replies?.OnStateReplaced();
     }
 
     private void Report(string path) => logger.LogInformation(

@@ -27,16 +27,16 @@ internal sealed class RdbSnapshots(
     /// An upper bound for the size of the next snapshot: the memory of the data or of its replacement, plus a quarter.
     /// </summary>
     public long MaxSnapshotBytes =>
-        Math.Max(context.Databases.UsedMemory, context.Replacement.Copy?.UsedMemory ?? 0) / 4 * 5;
+        Math.Max(context.Databases.UsedMemory, DataReplacement.Of(context).Copy?.UsedMemory ?? 0) / 4 * 5;
 
-    public AppliedProposals Proposals => context.Proposals;
+    public AppliedProposals Proposals => AppliedProposalsPart.Of(context);
 
     /// <summary>
     /// Why no snapshot may be taken now, or null. While a replacement data set is being copied into the cluster, the
     /// chunks of that data set exist only in the log, so the log must not be compacted.
     /// </summary>
     public string? BlockedReason => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
-        : context.Replacement.Copy is not null ? "the cluster is copying data that replace its own"
+        : DataReplacement.Of(context).Copy is not null ? "the cluster is copying data that replace its own"
         : null;
 
     public bool LoadsInBackground => true;
@@ -110,7 +110,7 @@ internal sealed class RdbSnapshots(
         Databases loaded = new() { Now = applyLoop.ClusterTime };
         reader.Load(loaded);
         context.Databases.ReplaceWith(loaded);
-        foreach (ISnapshotPart part in context.SnapshotParts)
+        foreach (ISnapshotPart part in context.State.SnapshotParts)
             part.Restore(reader.Extras);
     }
 
@@ -118,7 +118,7 @@ internal sealed class RdbSnapshots(
     {
         RdbExtras extras = [];
         fields.AddTo(extras);
-        foreach (ISnapshotPart part in context.SnapshotParts)
+        foreach (ISnapshotPart part in context.State.SnapshotParts)
             part.Save(extras);
 
         return extras;

@@ -23,7 +23,6 @@ internal sealed class AllocationTests
         using RespWriter reply = new();
         CommandContext context = new()
         {
-            Databases = new Databases(),
             Table = new CommandTable(ReplicatedCommands.Rows),
             Reply = reply,
         };
@@ -56,8 +55,8 @@ internal sealed class AllocationTests
         context.Reply.Clear();
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
-        context.BeginEntry(new EntryPosition(1, index + 1), 1000 + index);
+        context.Step.BeginEntry(new EntryPosition(1, index + 1), 1000 + index);
         context.Table.Resolve(args, context.Reply)!.Handler!(context, args);
-        context.EndEntry(64);
+        context.Step.EndEntry(64);
     }
 }

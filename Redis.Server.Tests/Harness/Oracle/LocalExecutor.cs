@@ -31,7 +31,6 @@ internal sealed class LocalExecutor : IDisposable
         Writer = new RespWriter { UsesRedis70Format = release == OracleRelease.Redis70 };
         _context = new CommandContext
         {
-            Databases = new Databases(),
             Table = new CommandTable(
             [
                 .. ReplicatedCommands.Rows, .. ReplicaOfCommands.Rows, .. ConnectionCommands.Rows, .. ClientCommands.Rows,
@@ -86,7 +85,7 @@ internal sealed class LocalExecutor : IDisposable
     public long Now { get; set; } = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
 
     /// <summary>Allows commands to block.</summary>
-    public BlockingCommands Waiting => _context.Waiting;
+    public BlockingCommands Waiting => _context.State.Waiting;
 
     /// <summary>Instructions that scripts may use.</summary>
     public long ScriptInstructions { get; set; } = ScriptLimits.DefaultInstructions;
@@ -95,7 +94,7 @@ internal sealed class LocalExecutor : IDisposable
     public long ScriptMemory { get; set; } = ScriptLimits.DefaultMemory;
 
     /// <summary>The script engine.</summary>
-    public Scripts Scripts => _context.Scripts;
+    public Scripts Scripts => Scripts.Of(_context);
 
     /// <summary>Whether memory is over maxmemory for scripts.</summary>
     public bool IsOutOfMemory { get; set; }
@@ -128,20 +127,21 @@ internal sealed class LocalExecutor : IDisposable
         request.WriteTo(_frame);
         Writer.Clear();
         ScriptLimits limits = new(ScriptInstructions, ScriptMemory, IsOutOfMemory);
-        _runner.Prepare(DatabasePayload.Wrap(Database, LimitsPayload.Wrap(limits, OnBehalf(_frame.WrittenMemory))));
+        PreparedRequest prepared =
+            _runner.Prepare(DatabasePayload.Wrap(Database, LimitsPayload.Wrap(limits, OnBehalf(_frame.WrittenMemory))));
         Command? command = _context.Table.Find(request.Args[0]);
         if (command is { Subcommands.Count: > 0 } && request.Args.Length > 1)
             command = _context.Table.FindSubcommand(command, request.Args[1]);
         _parser.Parse(_frame.Written, out _);
         if (command is not null && (command.EntersLog || command.MayWait(_parser.Args(_frame.Written))))
         {
-            Apply();
+            Apply(prepared);
         }
-        else if (!_runner.Read(LastEntry.Position, Now, Now, isByClusterTime: false, client: null))
+        else if (!_runner.Read(prepared, LastEntry.Position, Now, Now, isByClusterTime: false, client: null))
         {
-            Apply(); // keeps what the read found
+            Apply(prepared); // keeps what the read found
             Writer.Clear();
-            _runner.Read(LastEntry.Position, Now, Now, isByClusterTime: true, client: null);
+            _runner.Read(prepared, LastEntry.Position, Now, Now, isByClusterTime: true, client: null);
         }
 
         Database = _context.Keyspace.Number;
@@ -151,8 +151,8 @@ internal sealed class LocalExecutor : IDisposable
     public void Tick(long now)
     {
         Now = now;
-        _runner.Prepare(EntryPayload.TickBytes);
-        _runner.Apply(new LogEntry(new EntryId(1, ++_index), EntryType.Application, now, EntryPayload.TickBytes),
+        _runner.Apply(_runner.Prepare(EntryPayload.TickBytes),
+            new LogEntry(new EntryId(1, ++_index), EntryType.Application, now, EntryPayload.TickBytes),
             client: null);
     }
 
@@ -163,8 +163,7 @@ internal sealed class LocalExecutor : IDisposable
         LogEntry entry = new(new EntryId(1, ++_index), EntryType.Application, Now, payload);
         _runner.Prefetcher.Note(payload.Span, entry.Id.Position);
         _runner.Prefetcher.Fetch();
-        _runner.Prepare(payload);
-        _runner.Apply(entry, client: null);
+        _runner.Apply(_runner.Prepare(payload), entry, client: null);
     }
 
     private ReadOnlyMemory<byte> OnBehalf(ReadOnlyMemory<byte> payload)
@@ -176,13 +175,14 @@ internal sealed class LocalExecutor : IDisposable
         return CallerPayload.Build(CallerCache.Serialize(user, Version), payload.Span);
     }
 
-    private void Apply() =>
-        _runner.Apply(new LogEntry(new EntryId(1, ++_index), EntryType.Application, Now, _frame.WrittenMemory),
+    private void Apply(in PreparedRequest prepared) =>
+        _runner.Apply(prepared,
+            new LogEntry(new EntryId(1, ++_index), EntryType.Application, Now, _frame.WrittenMemory),
             client: null);
 
     public void Dispose()
     {
-        _context.Scripts.Dispose();
+        Scripts.Of(_context).Dispose();
         _frame.Dispose();
         Writer.Dispose();
     }

@@ -12,11 +12,11 @@ internal sealed class BackupTimesTests
 {
     private const long Day = 86_400_000;
 
-    private readonly CommandContext _context = new() { Databases = new Databases(), Table = new CommandTable(Array.Empty<Command>()) };
+    private readonly CommandContext _context = new() { Table = new CommandTable(Array.Empty<Command>()) };
     private long _now = 1_800_000_000_000;
     private long _index;
 
-    private BackupTimes Times => _context.BackupTimes;
+    private BackupTimes Times => BackupTimes.Of(_context);
 
     [Test]
     public void One_node_does_it_and_another_if_that_falls_silent_or_is_late()
@@ -40,7 +40,7 @@ internal sealed class BackupTimesTests
 
     private BackupTimes At(long later)
     {
-        _context.BeginEntry(new EntryPosition(1, ++_index), _now += later);
+        _context.Step.BeginEntry(new EntryPosition(1, ++_index), _now += later);
         return Times;
     }
 

@@ -146,7 +146,7 @@ internal sealed class LogArchiveTests
     public void TheCheckpoint_SurvivesASnapshot_ButNotTheBootstrapOfAnotherCluster()
     {
         CommandContext context =
-            new() { Databases = new Databases(), Table = new CommandTable(Array.Empty<Command>()) };
+            new() { Table = new CommandTable(Array.Empty<Command>()) };
         ArchiveState state = new(context);
         state.Advance(LogPoint.Of(Entry(5)), isAfterGap: false);
         state.Advance(LogPoint.Of(Entry(9)), isAfterGap: true);
@@ -156,11 +156,11 @@ internal sealed class LogArchiveTests
 
         ArchiveState restored = new(context);
         restored.Restore(extras);
-        context.BeginEntry(new EntryPosition(2, 10), Epoch);
+        context.Step.BeginEntry(new EntryPosition(2, 10), Epoch);
         restored.OnTermBegan();
         Assert.That(
             restored.Current, Is.EqualTo(new ArchiveCheckpoint(LogPoint.Of(Entry(9)), 1, Epoch + 5, Epoch + 9)));
-        context.BeginEntry(new EntryPosition(1, 2), Epoch);
+        context.Step.BeginEntry(new EntryPosition(1, 2), Epoch);
         restored.OnTermBegan();
         Assert.That(restored.Current, Is.EqualTo(ArchiveCheckpoint.None));
 

@@ -16,13 +16,13 @@ internal sealed record Caller(string? Name, AclRights Rights, CommandContext Con
         Rights.AllowsReadingAnyKey(command, args, Context.Version);
 
     /// <summary>Returns the error reply if the user may not run this command from a script; otherwise null.</summary>
-    public string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? observer)
+    public string? CheckScriptCall(Command command, CommandArgs args)
     {
         AclDenial denial = Rights.Check(command, args, Context.Version);
         if (!denial.IsDenied)
             return null;
 
-        (observer as IDenialObserver)?.OnDenied(denial.Reason, AclContext.Lua, denial.Object(command, args));
+        Context.Observers.OnDenied(denial.Reason, AclContext.Lua, denial.Object(command, args));
         return Name is not null ? denial.ReplyInScript(Name, command) : denial.LegacyReplyInScript();
     }
 }

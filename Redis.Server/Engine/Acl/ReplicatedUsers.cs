@@ -44,6 +44,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         set => Volatile.Write(ref _revision, value);
     }
 
+    public static ReplicatedUsers Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new ReplicatedUsers(owner.Table, static _ => { }));
+
     /// <summary>
     /// Whether to reject a connection that was admitted without a password at <paramref name="admittedAt"/> (leader's
     /// clock). The connection is rejected if the default user already required a password at that time. Such a

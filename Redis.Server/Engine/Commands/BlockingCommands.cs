@@ -64,12 +64,6 @@ internal sealed class BlockingCommands
     /// </summary>
     public long SessionId { get; set; }
 
-    /// <summary>
-    /// The original deadline of a command that blocks again after its wait was interrupted; 0 to use the command's own
-    /// timeout.
-    /// </summary>
-    public long ResumedDeadline { get; set; }
-
     /// <summary>Whether the last command blocked. Its reply will be delivered through <see cref="Replies"/>.</summary>
     public bool IsWaiting { get; private set; }
 
@@ -93,7 +87,7 @@ internal sealed class BlockingCommands
         CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, bool writesSecondKey = false,
         byte[]? frame = null)
     {
-        if (_context.IsInTransaction || Replies == null)
+        if (_context.Request.IsInTransaction || Replies == null)
             return false;
         IsWaiting = true;
         if (IsServing)
@@ -101,8 +95,9 @@ internal sealed class BlockingCommands
         byte[][] keys = new byte[keyCount][];
         for (int i = 0; i < keyCount; i++)
             keys[i] = args[firstKey + i].ToArray();
+        long resumed = _context.Request.ResumedDeadline;
         _clients.Add(
-            new BlockedClient(_context.Entry, ResumedDeadline != 0 ? ResumedDeadline : deadline, type, keys,
+            new BlockedClient(_context.Step.Entry, resumed != 0 ? resumed : deadline, type, keys,
                 frame ?? FrameRewriting.ToFrame(args), _context.Keyspace.Number)
             { WritesSecondKey = writesSecondKey, IncarnationId = SessionId });
         return true;
@@ -116,7 +111,7 @@ internal sealed class BlockingCommands
         IsWaiting = false;
         while (_clients.NextTimedOut(_context.Now) is { } due)
         {
-            _context.Once.OnWaitTimedOut(due);
+            _context.State.Once.OnWaitTimedOut(due);
             End(due, static reply => reply.NullArray());
         }
 
@@ -183,7 +178,7 @@ internal sealed class BlockingCommands
     public void Claim(Reservation reservation)
     {
         _clients.Reservations.Remove(reservation);
-        _context.Once.OnClaimed(reservation);
+        _context.State.Once.OnClaimed(reservation);
         Replies!.OnClaimed(reservation.Waiter.Id);
     }
 
@@ -305,10 +300,10 @@ internal sealed class BlockingCommands
         else
             _clients.Remove(client);
 
-        if (reply.ErrorCount > 0 && _context.CallMeter is { } meter)
+        if (reply.ErrorCount > 0)
         {
             _parser.Parse(client.Frame, out _);
-            meter.OnBlockedCommandFailed(_context.Table.Find(_parser.Args(client.Frame)[0])!, isRefused);
+            _context.Observers.OnBlockedCommandFailed(_context.Table.Find(_parser.Args(client.Frame)[0])!, isRefused);
         }
 
         Replies!.End(client.Id);
@@ -329,7 +324,7 @@ internal sealed class BlockingCommands
         _servedKey = key;
         IsWaiting = false;
         Reservation? reservation = Reserving = MayReserve(client, key) ? new Reservation(client) : null;
-        _context.Once.Serve(client, _context.Table.Find(args[0])!, args);
+        _context.State.Once.Serve(client, _context.Table.Find(args[0])!, args);
         _servedKey = null;
         Reserving = null;
         if (IsWaiting)
@@ -342,7 +337,7 @@ internal sealed class BlockingCommands
 
     /// <summary>Whether the waiter has a node that can claim, and its key stays in this group until then.</summary>
     private bool MayReserve(BlockedClient client, byte[] key) => _context.Version >= GroupVersion.Reservations
-        && client.IncarnationId != 0 && _context.Slots?.IsMigrating(key) != true;
+        && client.IncarnationId != 0 && _context.State.Slots?.IsMigrating(key) != true;
 
     private void Reserve(Reservation reservation)
     {

@@ -18,17 +18,5 @@ internal interface ICaller
     /// <summary>
     /// Checks a command called by a script. Returns null if it is allowed, or else the error for the script.
     /// </summary>
-    string? CheckScriptCall(Command command, CommandArgs args, IAclErrorObserver? observer);
-}
-
-/// <summary>
-/// Adapts a request's ACL errors to the client that sent it. Available only on the client's own node.
-/// </summary>
-internal interface IAclErrorObserver
-{
-    /// <summary>
-    /// If an error quotes an ACL rule, replaces the quote with the rule as the client typed it. The two can differ,
-    /// because passwords are hashed before a rule enters the log.
-    /// </summary>
-    string AsTyped(string error) => error;
+    string? CheckScriptCall(Command command, CommandArgs args);
 }

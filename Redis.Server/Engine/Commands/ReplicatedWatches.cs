@@ -67,13 +67,13 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         if (clause.EarliestExpiry < context.Now)
             return WatchVerdict.Changed;
 
-        if (isIntact || (clause.Attempt == 0 && clause.Index + 1 == context.Entry.Index))
+        if (isIntact || (clause.Attempt == 0 && clause.Index + 1 == context.Step.Entry.Index))
             return WatchVerdict.Unchanged;
 
         if (clause.Attempt + 1 >= MaxAttempts)
             return WatchVerdict.Changed;
 
-        Add(context.Entry.Index, context.Now + Lifetime, clause.Keys.Span);
+        Add(context.Step.Entry.Index, context.Now + Lifetime, clause.Keys.Span);
         return WatchVerdict.Undecided;
     }
 
@@ -137,7 +137,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     {
         // Count only changes made by log entries. A command that bypasses the log runs on one node only, and would make
         // that node's verdict differ from the others'.
-        WatchSet watches = new(onChange: () => _ = context.IsApplying && _changed.Add(index));
+        WatchSet watches = new(onChange: () => _ = context.Step.IsApplying && _changed.Add(index));
         watches.AddEncodedKeys(keys, context.Databases);
         _watches[index] = (deadline, watches);
         _nextDeadline = Math.Min(_nextDeadline, deadline);

@@ -11,7 +11,7 @@ internal static class TimeoutArgument
     {
         deadline = long.MaxValue;
         // A blocked command runs again when its key is ready. It keeps the deadline of its first run.
-        if (context.Waiting.IsServing)
+        if (context.State.Waiting.IsServing)
             return true;
         if (!LongDouble.TryParse(argument, out LongDouble seconds))
         {
@@ -45,7 +45,7 @@ internal static class TimeoutArgument
     public static bool TryParseMilliseconds(CommandContext context, ReadOnlySpan<byte> argument, out long deadline)
     {
         deadline = long.MaxValue;
-        if (context.Waiting.IsServing)
+        if (context.State.Waiting.IsServing)
             return true;
         if (!context.TryInteger(argument, long.MinValue, long.MaxValue, out long milliseconds,
             "ERR timeout is not an integer or out of range"u8))

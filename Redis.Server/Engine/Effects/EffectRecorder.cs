@@ -140,7 +140,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
-        if (_context.IsApplying)
+        if (_context.Step.IsApplying)
             Begin(3, "HDEL"u8, database).With(key).With(field);
     }
 
@@ -165,7 +165,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             _changes--; // expiry is not an effect of the current command
 
         // Record changes that no running command accounts for: expiry, and keys that migrate between shard groups.
-        if (_context.IsApplying && (isExpired || (!_isCommandRunning && kind == EventClass.Generic)))
+        if (_context.Step.IsApplying && (isExpired || (!_isCommandRunning && kind == EventClass.Generic)))
             RecordValue(database, key);
     }
 

@@ -22,7 +22,7 @@ internal sealed class EffectStream(CommandContext context)
             _subscribers += value;
             if (Recorder is null)
             {
-                context.Effects = Recorder = new EffectRecorder(context, this);
+                context.Step.Effects = Recorder = new EffectRecorder(context, this);
                 context.Databases.AddObserver(Recorder);
             }
         }
@@ -32,13 +32,16 @@ internal sealed class EffectStream(CommandContext context)
             if (_subscribers is null && Recorder is not null)
             {
                 context.Databases.RemoveObserver(Recorder);
-                context.Effects = Recorder = null;
+                context.Step.Effects = Recorder = null;
             }
         }
     }
 
     /// <summary>The effects of the current entry; null without a subscriber.</summary>
     public EffectRecorder? Recorder { get; private set; }
+
+    public static EffectStream Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new EffectStream(owner));
 
     public void BeginEntry()
     {
@@ -53,14 +56,5 @@ internal sealed class EffectStream(CommandContext context)
             recorder.Finish();
             _subscribers!(recorder.Commands.Written);
         }
-    }
-}
-
-/// <summary>Attaches the effect stream to a <see cref="CommandContext"/>.</summary>
-internal static class EffectParts
-{
-    extension(CommandContext context)
-    {
-        public EffectStream EffectStream => context.Parts.Get(static owner => new EffectStream(owner));
     }
 }

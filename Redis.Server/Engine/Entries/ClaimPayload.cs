@@ -27,7 +27,7 @@ internal static class ClaimPayload
     public static void Apply(ReadOnlySpan<byte> payload, CommandContext context)
     {
         PayloadReader reader = new(payload, 1);
-        bool isCurrent = reader.Long() == context.Entry.Term;
+        bool isCurrent = reader.Long() == context.Step.Entry.Term;
         while (!reader.IsAtEnd)
         {
             (EntryPosition waiter, bool isClaimed) = (reader.Position(), reader.Byte() != 0);
@@ -35,9 +35,9 @@ internal static class ClaimPayload
                 continue;
 
             if (!isClaimed)
-                context.Waiting.Release(reservation);
+                context.State.Waiting.Release(reservation);
             else if (isCurrent)
-                context.Waiting.Claim(reservation);
+                context.State.Waiting.Claim(reservation);
         }
     }
 }

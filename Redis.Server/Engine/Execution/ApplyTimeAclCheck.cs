@@ -9,57 +9,41 @@ namespace Redis.Server.Engine;
 internal sealed class ApplyTimeAclCheck(CommandContext context)
 {
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-
-    // The user to check; null if no check is needed. If _user is set and _rights is null, the user was deleted.
-    private string? _user;
-    private AclRights? _rights;
-
-    // Whether the request must be refused: its client gave no password, and was admitted by a node that had not yet
-    // learned that a password is required.
-    private bool _isLockedOut;
-
-    /// <summary>Whether the next request has to pass <see cref="Allows"/>.</summary>
-    public bool NeedsCheck => _user is not null;
-
-    /// <summary>
-    /// Clears the previous request's user, so that nothing is checked unless <see cref="Prepare"/> is called.
-    /// </summary>
-    public void Reset() => _user = null;
+    private readonly ReplicatedUsers _users = ReplicatedUsers.Of(context);
 
     /// <summary>
     /// Decides whether the next request needs a second check. If so, this method also puts the user's current rights
-    /// into the context, because scripts and SORT check permissions while they run.
+    /// into <paramref name="caller"/>, because scripts and SORT check permissions while they run.
     /// </summary>
-    public void Prepare(in RequestUser user)
+    public UserToCheck? Prepare(in RequestUser user, ref ICaller? caller)
     {
-        _isLockedOut = context.Users.LocksOut(user.AdmittedAt);
-        if (user.Revision == context.Users.Revision && !_isLockedOut)
-            return;
+        bool isLockedOut = _users.LocksOut(user.AdmittedAt);
+        if (user.Revision == _users.Revision && !isLockedOut)
+            return null;
 
         string name = AclText.Decode(user.Name);
         // IsShared means that the user was in the replicated state when the request was first checked.
-        if (!context.Users.TryFind(name, out _rights) && (!user.IsShared || name == AclUser.DefaultName))
-            return; // the user exists only in one node's configuration, so no entry can have changed its rights
+        if (!_users.TryFind(name, out AclRights? rights) && (!user.IsShared || name == AclUser.DefaultName))
+            return null; // the user exists only in one node's configuration, so no entry can have changed its rights
 
-        _user = name;
-        if (_rights is not null)
-            context.Caller = _rights.IsUnrestricted ? null : new Caller(name, _rights, context);
+        if (rights is not null)
+            caller = rights.IsUnrestricted ? null : new Caller(name, rights, context);
+
+        return new UserToCheck(name, rights, isLockedOut);
     }
 
     /// <summary>
     /// Whether the request may run. If not, writes the error reply. A transaction is rejected as a whole.
     /// </summary>
-    /// <param name="request">A command or a transaction.</param>
-    /// <param name="observer">Records a denial in the ACL log; null if the client is connected to another node.</param>
-    public bool Allows(ReadOnlySpan<byte> request, IDenialObserver? observer)
+    public bool Allows(ReadOnlySpan<byte> request, UserToCheck user)
     {
         bool isTransaction = request[0] == EntryPayload.Transaction;
         ReadOnlySpan<byte> frames = isTransaction ? request[TransactionPayload.Read(request).FramesAt..] : request;
-        string? refusal = _isLockedOut ? "NOAUTH Authentication required."
-            : _rights is null ? $"NOPERM User {_user} has been deleted" : null;
+        string? refusal = user.IsLockedOut ? "NOAUTH Authentication required."
+            : user.Rights is null ? $"NOPERM User {user.Name} has been deleted" : null;
         while (refusal is null && !frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
-            refusal = RefusalOf(_parser.Args(frames[..length]), isTransaction, observer);
+            refusal = RefusalOf(_parser.Args(frames[..length]), isTransaction, user);
             frames = frames[length..];
         }
 
@@ -72,7 +56,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
         return refusal is null;
     }
 
-    private string? RefusalOf(CommandArgs args, bool isTransaction, IDenialObserver? observer)
+    private string? RefusalOf(CommandArgs args, bool isTransaction, UserToCheck user)
     {
         // RefusalCommand only replies with an error, so it needs no permission.
         if (context.Table.Lookup(args) is not { } command || RefusalCommand.Rows.Contains(command))
@@ -80,16 +64,25 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
 
         // An internal log command is checked as the client command that it replaces.
         Command called = command.Form?.ClientCommand ?? command;
-        AclDenial denial = _rights!.Check(called, args, context.Version);
+        AclDenial denial = user.Rights!.Check(called, args, context.Version);
         if (!denial.IsDenied)
         {
             // RAFT.ONCE (an idempotent request) wraps another command, which must be allowed too.
             return OnceCommand.WrapsCommand(command, args)
-                ? RefusalOf(OnceCommand.Unwrap(command, args), isTransaction, observer) : null;
+                ? RefusalOf(OnceCommand.Unwrap(command, args), isTransaction, user) : null;
         }
 
-        observer?.OnDenied(
+        context.Observers.OnDenied(
             denial.Reason, isTransaction ? AclContext.Multi : AclContext.TopLevel, denial.Object(called, args));
-        return denial.Reply(_user!, called);
+        return denial.Reply(user.Name, called);
     }
 }
+
+/// <summary>A user whose request has to pass <see cref="ApplyTimeAclCheck.Allows"/>.</summary>
+/// <param name="Name">The user name.</param>
+/// <param name="Rights">Null if the user was deleted.</param>
+/// <param name="IsLockedOut">
+/// Whether the request must be refused: its client gave no password, and was admitted by a node that had not yet
+/// learned that a password is required.
+/// </param>
+internal readonly record struct UserToCheck(string Name, AclRights? Rights, bool IsLockedOut);

@@ -7,44 +7,49 @@ namespace Redis.Server.Engine;
 /// payload format as entries. Call <see cref="Prepare"/> with a payload, and then <see cref="Apply"/> or
 /// <see cref="Read"/>. The reply is left in <see cref="CommandContext.Reply"/>. Not thread-safe.
 /// </summary>
-/// <param name="context">The state; see <see cref="EngineState"/>.</param>
-/// <param name="meter">Measures commands.</param>
-/// <param name="onDefect">Receives the exception when a bug makes a command fail in the same way on every node.</param>
-internal sealed class CommandRunner(
-    CommandContext context, ICommandMeter? meter = null, Action<Exception>? onDefect = null)
+internal sealed class CommandRunner
 {
     // Keys that expire together are removed over several entries, so that no entry takes long.
     private const int MaxExpiriesPerEntry = 64;
 
-    // A payload of this size or more is never quick enough to run on a network thread, whatever its command, because
-    // just copying it is slow.
-    private const int LongPayload = 1024 * 1024;
+    private readonly CommandContext _context;
+    private readonly ICommandMeter? _meter;
+    private readonly Action<Exception>? _onDefect;
+    private readonly OnceExecutor _once;
+    private readonly Scripts _scripts;
+    private readonly PayloadCommands _commands;
+    private readonly ApplyTimeAclCheck _rights;
+    private readonly RequestDecoder _decoder;
+    private readonly TransactionRunner _transactions;
+    private ReadOnlyMemory<byte> _running;
+    private bool _runningHasToken;
 
-    private readonly Channels _channels = context.Channels;
-    private readonly Invalidations _invalidations = context.Invalidations;
-    private readonly OnceExecutor _once = context.Once;
-    // Client-side caching: the tracking state of the running script's client, and the cached TrackScriptRead delegate.
-    private TrackingSession? _scriptReader;
-    private Action<Command, CommandArgs>? _scriptReads;
-    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private ReadOnlyMemory<byte> _payload;
-    private readonly Command? _exec = context.Table.Find("exec"u8);
-    private readonly PayloadCommands _commands = new(context.Table);
-    // The fields from here on describe the prepared payload. _command is null for a transaction, for a payload that is
-    // not a request, and for a command that was rejected.
-    private Command? _command;
-    private bool _hasIdempotencyToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
-    private int _storedReplyVersion; // the RESP version of the stored reply; 0 if unspecified
-    private ulong? _resumedFingerprint; // for a blocking command that is proposed again: the original request's hash
-    private ReadOnlyMemory<byte> _token; // a transaction's idempotency token
-    private ReadOnlyMemory<byte> _watched; // a transaction's WATCHed keys, encoded
-    private readonly ApplyTimeAclCheck _rights = new(context); // checks ACL permissions again if the users have changed
+    /// <param name="context">The state; see <see cref="EngineState"/>.</param>
+    /// <param name="meter">Measures commands.</param>
+    /// <param name="onDefect">
+    /// Receives the exception when a bug makes a command fail in the same way on every node.
+    /// </param>
+    public CommandRunner(CommandContext context, ICommandMeter? meter = null, Action<Exception>? onDefect = null)
+    {
+        (_context, _meter, _onDefect) = (context, meter, onDefect);
+        _once = context.State.Once;
+        _once.ReplyInternalError = ReplyInternalError;
+        _scripts = Scripts.Of(context);
+        _commands = new PayloadCommands(context.Table);
+        _rights = new ApplyTimeAclCheck(context);
+        _decoder = new RequestDecoder(context, _rights);
+        _transactions = new TransactionRunner(context, this, _decoder, meter);
+        Prefetcher = new KeyPrefetcher(context);
+        context.Observers = Observers = new LocalObservers(context);
+    }
+
+    public LocalObservers Observers { get; }
 
     /// <summary>The replicated state.</summary>
-    public CommandContext Context => context;
+    public CommandContext Context => _context;
 
     /// <summary>Prefetches the keys of the next requests.</summary>
-    public KeyPrefetcher Prefetcher { get; } = new(context);
+    public KeyPrefetcher Prefetcher { get; }
 
     /// <summary>
     /// Whether the entry just applied is a transaction that did not run, because it is not yet known whether its
@@ -56,146 +61,56 @@ internal sealed class CommandRunner(
     public long BookkeepingEntries { get; set; }
 
     /// <summary>
-    /// Whether the prepared payload calls a function that may write, according to the currently loaded libraries.
+    /// The next time at which a key expires or a blocked command times out; long.MaxValue if there is none. Both events
+    /// change the state, so a log entry must be proposed at that time.
     /// </summary>
-    public bool IsWritingFunction => _command is ScriptCommand { IsReadStateDependent: true } call
-        && !call.IsRead(context.Scripts, ArgsIn(_payload.Span));
+    public long NextDueTime => Math.Min(
+        _context.Databases.Blocked.NextDueTime, ExpiresActively ? _context.Databases.EarliestExpiry : long.MaxValue);
+
+    /// <summary>Whether applying an entry also deletes expired keys that no command has accessed.</summary>
+    private bool ExpiresActively => _context.Options.ExpiresActively && !_context.State.IsReplica;
 
     /// <summary>
-    /// Decodes the next payload to be run. Returns true if it is cheap enough to run on a network thread.
+    /// Whether the prepared payload calls a function that may write, according to the currently loaded libraries.
     /// </summary>
+    public bool IsWritingFunction(in PreparedRequest request) =>
+        request.Command is ScriptCommand { IsReadStateDependent: true } call && !call.IsRead(_scripts, request.Args);
+
+    /// <summary>Decodes the next payload to be run.</summary>
     /// <param name="payload">The payload of a log entry or of a read.</param>
     /// <param name="command">Its command, if <paramref name="ranges"/> is given.</param>
     /// <param name="ranges">Its arguments, if they are known (<see cref="ParsedCommand"/>).</param>
-    public bool Prepare(ReadOnlyMemory<byte> payload, Command? command = null, ReadOnlySpan<ArgRange> ranges = default)
+    public PreparedRequest Prepare(
+        ReadOnlyMemory<byte> payload, Command? command = null, scoped ReadOnlySpan<ArgRange> ranges = default)
     {
-        _once.ReplyInternalError ??= ReplyInternalError;
-        int replyAt = context.Reply.Length;
+        PreparedRequest request = new();
+        int replyAt = _context.Reply.Length;
         try
         {
-            return Decode(payload, command, ranges);
+            request.IsQuick = _decoder.Decode(payload, command, ranges, ref request);
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
             // If it were not caught, the exception would stop every node, now and after each restart. Reply with an
             // error instead, and replace the payload with a tick, an entry that only advances time.
             ReplyInternalError(exception, replyAt);
-            return Decode(EntryPayload.TickBytes, null, default);
-        }
-    }
-
-    private bool Decode(ReadOnlyMemory<byte> payload, Command? known, ReadOnlySpan<ArgRange> ranges)
-    {
-        context.ScriptLimits = ScriptLimits.Default;
-        context.Caller = null;
-        context.IsAsking = false;
-        context.IsInTransaction = false; // an exception may have aborted the last entry in a transaction
-        context.RepliesToScript = false;
-        context.Waiting.ResumedDeadline = 0;
-        _storedReplyVersion = 0;
-        _resumedFingerprint = null;
-        _watched = default;
-        _rights.Reset();
-        IsUndecided = false;
-        int database = 0;
-        ReadOnlySpan<byte> bytes = payload.Span;
-        // Skip a header that only names the default user.
-        if (UserPayload.LengthIfDefault(bytes[0]) is > 0 and int header && context.Users.Revision == 0)
-        {
-            payload = payload[header..]; // the usual case: no user has ever changed, so there is nothing to check
-            bytes = bytes[header..];
+            request = new PreparedRequest { Payload = EntryPayload.TickBytes, IsQuick = true };
         }
 
-        if (!Envelope.IsBareCommand(bytes))
-        {
-            payload = Unwrap(payload, out database);
-            bytes = payload.Span;
-        }
-
-        context.Select(database);
-        _payload = payload;
-        _command = null;
-        _hasIdempotencyToken = _storedReplyVersion > 0;
-        switch (bytes[0])
-        {
-            case EntryPayload.Command when !ranges.IsEmpty && known!.Since <= context.Version:
-                _parser.Restore(ranges);
-                _command = known;
-                return payload.Length < LongPayload && known.IsQuickCall(_parser.Args(bytes));
-            case EntryPayload.Command:
-                Parse(bytes);
-                CommandArgs args = _parser.Args(bytes);
-                _command = Resolve(args);
-                _hasIdempotencyToken = OnceCommand.WrapsCommand(_command, args);
-                if (_hasIdempotencyToken)
-                {
-                    args = OnceCommand.Unwrap(_command, args);
-                    _command = Resolve(args);
-                }
-
-                return _command is null || (payload.Length < LongPayload && _command.IsQuickCall(args));
-            case EntryPayload.Transaction or EntryPayload.Options:
-                return false;
-            default:
-                return context.EntryKinds.GetValueOrDefault(bytes[0])?.IsQuick?.Invoke(bytes) ?? true;
-        }
-    }
-
-    /// <summary>Applies the headers of a payload to the context, and returns the request inside.</summary>
-    private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload, out int database)
-    {
-        Envelope envelope = new(payload.Span);
-        context.Waiting.ResumedDeadline = envelope.ResumedDeadline;
-        _resumedFingerprint = envelope.ResumedFingerprint;
-        database = envelope.Database;
-        if (database < 0)
-        {
-            // Release 0.2.0 wrote such entries after a repeated transaction in which SELECT had failed.
-            context.Reply.Error(Errors.NoSuchDatabase);
-            database = 0;
-            return EntryPayload.TickBytes;
-        }
-
-        if (database > 0 && (context.Version < GroupVersion.Databases || context.Slots is not null))
-        {
-            // A sharded cluster has only database 0. So does a cluster whose group version (the feature level that all
-            // members support) is too low. In that case, older members change nothing for this entry, so this member
-            // must change nothing either.
-            context.Reply.Error(context.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
-            database = 0;
-            return EntryPayload.TickBytes;
-        }
-
-        context.IsAsking = envelope.IsAsking;
-        context.ScriptLimits = envelope.Limits;
-        if (envelope.HasCaller)
-            context.Caller = context.CallerRights.Parse(envelope.Caller);
-
-        if (envelope.HasUser)
-            _rights.Prepare(envelope.User);
-
-        _watched = Envelope.AsMemory(envelope.Watched, payload);
-
-        if (envelope.ReplyVersion > 0 && context.Version < GroupVersion.Once)
-        {
-            context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // older members skip it too
-            return EntryPayload.TickBytes;
-        }
-
-        _storedReplyVersion = envelope.ReplyVersion;
-        _token = Envelope.AsMemory(envelope.Token, payload);
-        return Envelope.AsMemory(envelope.Request, payload);
+        return request;
     }
 
     /// <summary>
     /// Applies the prepared entry. <paramref name="client"/> is given only on the node to which the client is
     /// connected.
     /// </summary>
-    public void Apply(EntryPosition entry, long time, EngineClient? client = null)
+    public void Apply(in PreparedRequest request, EntryPosition entry, long time, EngineClient? client = null)
     {
-        context.BeginEntry(entry, time);
-        Run(client);
-        context.EndEntry(context.ExpiresActively ? MaxExpiriesPerEntry : 0);
+        _context.Request = request.Circumstances;
+        _context.Select(request.Database);
+        _context.Step.BeginEntry(entry, time);
+        Run(request, client);
+        _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
     }
 
     /// <summary>
@@ -205,14 +120,15 @@ internal sealed class CommandRunner(
     /// </summary>
     public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
-        context.BeginEntry(entry, time);
+        _context.Request = new CurrentRequest();
+        _context.Step.BeginEntry(entry, time);
         if (beginsTerm)
         {
-            context.Waiting.BeginTerm();
-            context.TermBegan?.Invoke();
+            _context.State.Waiting.BeginTerm();
+            _context.State.TermBegan?.Invoke();
         }
 
-        context.EndEntry(context.ExpiresActively ? MaxExpiriesPerEntry : 0);
+        _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
     }
 
     /// <summary>
@@ -220,6 +136,7 @@ internal sealed class CommandRunner(
     /// happens if a log entry must store the read's result, or if the reply is too long to build on this thread. It
     /// also happens if the read found a key that has expired by the leader's clock but not yet by cluster time.
     /// </summary>
+    /// <param name="request">The read.</param>
     /// <param name="at">The last applied entry.</param>
     /// <param name="clusterTime">That entry's time.</param>
     /// <param name="now">The leader's wall clock.</param>
@@ -227,36 +144,40 @@ internal sealed class CommandRunner(
     /// Whether expiry is decided by cluster time alone, as it is when the read is repeated.
     /// </param>
     /// <param name="client">The sender.</param>
-    public bool Read(EntryPosition at, long clusterTime, long now, bool isByClusterTime, EngineClient? client)
+    /// <param name="skipsWriteBack">See <see cref="CurrentRequest.SkipsWriteBack"/>.</param>
+    public bool Read(in PreparedRequest request, EntryPosition at, long clusterTime, long now, bool isByClusterTime,
+        EngineClient? client, bool skipsWriteBack = false)
     {
-        Databases databases = context.Databases;
-        context.BeginRead(at, clusterTime);
+        _context.Request = request.Circumstances with { Watches = client?.Watches, SkipsWriteBack = skipsWriteBack };
+        _context.Select(request.Database);
+        Databases databases = _context.Databases;
+        _context.Step.BeginRead(at, clusterTime);
         databases.Clock = now;
         databases.LeaderClock = isByClusterTime ? 0 : now;
         databases.SawExpiredKey = false;
-        context.NeedsWriteBack = false;
-        context.Watches = client?.Watches;
-        _channels.Notifications?.BeginRead();
-        Run(client);
-        bool isRunAgain = context.WillRunAgain;
+        Observers.Channels.Notifications?.BeginRead();
+        Run(request, client);
+        bool isRunAgain = _context.Step.WillRunAgain;
         databases.LeaderClock = 0;
         databases.Clock = 0;
-        _channels.Notifications?.EndRead(isRunAgain);
+        Observers.Channels.Notifications?.EndRead(isRunAgain);
         return !isRunAgain;
     }
 
     /// <summary>Runs one data command outside of any entry.</summary>
     public void RunLocally(Command command, CommandArgs args, int database, EntryPosition at, long clusterTime)
     {
-        int before = context.Keyspace.Number;
-        context.Select(database);
-        context.BeginRead(at, clusterTime);
-        context.Caller = null;
-        context.Scripts.Monitor.IsDisabled = true; // serving other clients would overwrite this request
-        command.Handler!(context, args);
-        context.Scripts.Monitor.IsDisabled = false;
-        context.Databases.EndEntry();
-        context.Select(before);
+        CurrentRequest outer = _context.Request;
+        int before = _context.Keyspace.Number;
+        _context.Select(database);
+        _context.Step.BeginRead(at, clusterTime);
+        _context.Request = new CurrentRequest();
+        _scripts.Monitor.IsDisabled = true; // serving other clients would overwrite this request
+        command.Handler!(_context, args);
+        _scripts.Monitor.IsDisabled = false;
+        _context.Databases.EndEntry();
+        _context.Select(before);
+        _context.Request = outer;
     }
 
     /// <summary>The arguments of the running command; empty inside a transaction.</summary>
@@ -264,10 +185,10 @@ internal sealed class CommandRunner(
     {
         List<byte[]> words = [];
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        if (_payload.Span[0] == EntryPayload.Command && parser.Parse(_payload.Span, out _) == ParseStatus.Complete)
+        if (_running.Span[0] == EntryPayload.Command && parser.Parse(_running.Span, out _) == ParseStatus.Complete)
         {
-            CommandArgs args = parser.Args(_payload.Span);
-            args = _hasIdempotencyToken ? args.From(OnceCommand.PrefixArgumentCount) : args;
+            CommandArgs args = parser.Args(_running.Span);
+            args = _runningHasToken ? args.From(OnceCommand.PrefixArgumentCount) : args;
             for (int i = 0; i < args.Count; i++)
                 words.Add(args[i].ToArray());
         }
@@ -275,44 +196,86 @@ internal sealed class CommandRunner(
         return words;
     }
 
-    private void Run(EngineClient? client)
+    /// <summary>Runs one data command of the current request.</summary>
+    public void RunMeasured(Command command, CommandArgs args, EngineClient? client)
     {
-        context.Databases.IsNoTouch = client is { IsNoTouch: true };
-        Invalidations? invalidations = _invalidations.IsActive ? _invalidations : null;
+        if (_context.State.Forbids(command))
+        {
+            _context.Reply.Error(Errors.ReadOnly); // the cluster became read-only after the request was accepted
+            return;
+        }
+
+        int errors = _context.Reply.ErrorCount;
+        // MONITOR must show a script command before the commands that the script calls.
+        if (command.Has(CommandFlags.SkipMonitor) && client is not null)
+            Observers.CallObserver = _meter?.OnScriptStarting(command, args, client);
+
+        long started = _meter?.Start() ?? 0;
+        int replyStart = _context.Reply.Length;
+        _context.Run(command, args);
+        client?.Database = _context.Keyspace.Number; // SELECT in a transaction may have changed it
+        Observers.CallObserver = null;
+        if (!_context.Step.WillRunAgain)
+        {
+            _meter?.OnExecuted(command, args, started, _context.Reply.ErrorCount > errors, client,
+                _context.Reply.Length - replyStart);
+            if (client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && command is not ScriptCommand)
+                Observers.Invalidations.TrackRead(session, command, args);
+        }
+    }
+
+    /// <summary>
+    /// Handles a bug that makes a command throw in the same way on every node: reports the exception and replaces the
+    /// reply with an error. The replicas are still identical, so the cluster can continue.
+    /// </summary>
+    public void ReplyInternalError(Exception exception, int replyAt)
+    {
+        _onDefect?.Invoke(exception);
+        _context.Reply.Truncate(replyAt);
+        _context.Reply.Error("ERR internal error, see the server's log"u8);
+    }
+
+    private void Run(in PreparedRequest request, EngineClient? client)
+    {
+        (_running, _runningHasToken) = (request.Payload, request.HasToken);
+        IsUndecided = false;
+        Observers.Client = client;
+        _context.Databases.IsNoTouch = client is { IsNoTouch: true };
+        Invalidations? invalidations = Observers.Invalidations.IsActive ? Observers.Invalidations : null;
         if (invalidations is not null)
             invalidations.RunningClient = client?.Subscriber;
 
-        RunPayload(client);
+        RunPayload(request, client);
+        Observers.Client = null;
         if (invalidations is not null)
         {
             invalidations.RunningClient = null;
-            if (!context.WillRunAgain)
+            if (!_context.Step.WillRunAgain)
                 client?.Tracking?.HasCachingCommand = false;
         }
     }
 
-    private void RunPayload(EngineClient? client)
+    private void RunPayload(in PreparedRequest request, EngineClient? client)
     {
-        int replyAt = context.Reply.Length;
+        int replyAt = _context.Reply.Length;
         try
         {
-            ReadOnlySpan<byte> payload = _payload.Span;
-            context.DenialObserver = client?.DenialObserver;
-            context.Slots?.BeginRequest();
+            ReadOnlySpan<byte> payload = request.Payload.Span;
+            _context.State.Slots?.BeginRequest();
             switch (payload[0])
             {
-                case EntryPayload.Command when _command is null:
+                case EntryPayload.Command when request.Command is null:
                     break; // Decode has written the error
                 case EntryPayload.Command or EntryPayload.Transaction
-                    when _rights.NeedsCheck && !_rights.Allows(payload, client?.DenialObserver):
-                case EntryPayload.Transaction when !_watched.IsEmpty && !AreWatchedKeysUnchanged():
+                    when request.User is { } user && !_rights.Allows(payload, user):
+                case EntryPayload.Transaction when !request.Watched.IsEmpty && !AreWatchedKeysUnchanged(request):
                     break;
-                case EntryPayload.Command or EntryPayload.Transaction when _hasIdempotencyToken && context.IsApplying:
-                    RunOnce(payload, client);
+                case EntryPayload.Command or EntryPayload.Transaction when request.HasToken && _context.Step.IsApplying:
+                    RunOnce(request, client);
                     break;
                 case EntryPayload.Command or EntryPayload.Transaction:
-                    if (IsAdmitted(payload))
-                        RunRequest(payload, client);
+                    if (IsAdmitted(request))
+                        RunRequest(request, client);
 
                     break;
                 case EntryPayload.Tick:
@@ -320,37 +283,37 @@ internal sealed class CommandRunner(
                 case EntryPayload.Unblock:
                     (EntryPosition waiter, UnblockReason reason) = UnblockPayload.Read(payload);
                     if (reason == UnblockReason.Refused)
-                        context.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
+                        _context.State.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
                     else
-                        context.Waiting.Unblock(waiter, reason);
+                        _context.State.Waiting.Unblock(waiter, reason);
 
                     break;
                 case EntryPayload.Claim:
                     BookkeepingEntries++;
-                    ClaimPayload.Apply(payload, context);
+                    ClaimPayload.Apply(payload, _context);
                     break;
                 // A node has left or restarted. Drop the blocked commands that came from its ended sessions. A session
                 // is one run of the node's process.
                 case EntryPayload.SessionEnded:
                     (int node, long currentSession) = SessionEndedPayload.Read(payload);
-                    context.Waiting.EndSessions(
-                        node, currentSession, context.Slots is { } guard ? guard.RefusalOf : null);
+                    _context.State.Waiting.EndSessions(
+                        node, currentSession, _context.State.Slots is { } guard ? guard.RefusalOf : null);
                     break;
                 case EntryPayload.ScriptAnswer:
                     break; // the waiting script read this entry as soon as it was committed
                 case EntryPayload.Options:
                     DataOptions options = DataOptionsCodec.Decode(payload[1..]);
                     _once.OnOptionsChanging(options);
-                    context.Options = options;
+                    _context.Options = options;
                     break;
                 case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
-                    if (context.Version < GroupVersion.OrderedRights)
-                        context.Users.ResetRevision(); // earlier releases have no revision of the users
+                    if (_context.Version < GroupVersion.OrderedRights)
+                        ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
 
-                    context.Version = Math.Max(context.Version, payload[1]);
-                    context.VersionRaised?.Invoke();
+                    _context.Version = Math.Max(_context.Version, payload[1]);
+                    _context.State.VersionRaised?.Invoke();
                     break;
-                case byte kind when context.EntryKinds.TryGetValue(kind, out EntryKind? added):
+                case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? added):
                     BookkeepingEntries += kind == EntryPayload.Subscribers ? 1 : 0;
                     added.Apply(payload);
                     break;
@@ -367,243 +330,90 @@ internal sealed class CommandRunner(
     /// <summary>
     /// Whether the transaction runs. Writes the null reply if a watched key is known to have changed.
     /// </summary>
-    private bool AreWatchedKeysUnchanged()
+    private bool AreWatchedKeysUnchanged(in PreparedRequest request)
     {
-        WatchVerdict verdict = context.ReplicatedWatches.Decide(WatchedPayload.Read(_watched));
+        WatchVerdict verdict = _context.State.ReplicatedWatches.Decide(WatchedPayload.Read(request.Watched));
         IsUndecided = verdict == WatchVerdict.Undecided;
         if (verdict == WatchVerdict.Changed)
-            context.Reply.NullArray();
+            _context.Reply.NullArray();
 
         return verdict == WatchVerdict.Unchanged;
     }
 
     /// <summary>Runs a request with an idempotency token, or repeats its stored reply.</summary>
-    private void RunOnce(ReadOnlySpan<byte> payload, EngineClient? client)
+    private void RunOnce(in PreparedRequest request, EngineClient? client)
     {
-        OnceRequest request = OnceRequestOf(payload);
-        if (_once.TryReplyToDuplicate(request, out ReadOnlySpan<byte> repeated))
+        ReadOnlySpan<byte> payload = request.Payload.Span;
+        OnceRequest once = OnceRequestOf(request);
+        if (_once.TryReplyToDuplicate(once, out ReadOnlySpan<byte> repeated))
         {
-            client?.Database = _commands.DatabaseAfter(payload, repeated, context.Keyspace.Number);
+            client?.Database = _commands.DatabaseAfter(payload, repeated, _context.Keyspace.Number);
             if (_commands.Any(payload, static command => command.IsForAllGroups))
-                context.SharedItemObserver?.OnChangeRepeated();
+                _context.State.SharedItemObserver?.OnChangeRepeated();
 
             return;
         }
 
         // These checks follow the duplicate check, so that a request that has already run gets its stored reply even if
         // the cluster has since become read-only or run out of memory.
-        if (context.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
+        if (_context.State.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
         {
-            context.Reply.Error(Errors.ReadOnly);
+            _context.Reply.Error(Errors.ReadOnly);
         }
-        else if (context.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
-            command => command.DeniesOom(context.Version) && command is not ScriptCommand))
+        else if (_context.Request.ScriptLimits.IsOutOfMemory && _commands.Any(payload,
+            command => command.DeniesOom(_context.Version) && command is not ScriptCommand))
         {
-            context.Reply.Error(OutOfMemoryReply.Build(context.Databases).AsSpan()[1..^2]); // without "-" and CRLF
+            _context.Reply.Error(OutOfMemoryReply.Build(_context.Databases).AsSpan()[1..^2]); // without "-" and CRLF
         }
-        else if (IsAdmitted(payload))
+        else if (IsAdmitted(request))
         {
-            _once.Begin(request.Version);
+            _once.Begin(once.Version);
             try
             {
-                RunRequest(payload, client);
+                RunRequest(request, client);
             }
             catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
             {
                 ReplyInternalError(exception, replyAt: 0);
             }
 
-            _once.End(request);
+            _once.End(once);
         }
     }
 
-    private OnceRequest OnceRequestOf(ReadOnlySpan<byte> payload)
+    private OnceRequest OnceRequestOf(in PreparedRequest request)
     {
-        int version = Math.Max(2, _storedReplyVersion); // RESP2 by default
-        if (_command is not null)
+        int version = Math.Max(2, request.StoredReplyVersion); // RESP2 by default
+        if (request.Command is { } single)
         {
-            CommandArgs innerArgs = ArgsIn(payload);
-            int slot = _command.SingleKeyPosition > 0 ? KeySlot.Of(innerArgs[_command.SingleKeyPosition])
-                : _commands.FirstSlot(_command, innerArgs) ?? -1;
-            RequestFingerprint fingerprint = OnceCommand.FingerprintOf(context, _command, innerArgs);
+            CommandArgs innerArgs = request.Args;
+            int slot = single.SingleKeyPosition > 0 ? KeySlot.Of(innerArgs[single.SingleKeyPosition])
+                : _commands.FirstSlot(single, innerArgs) ?? -1;
+            RequestFingerprint fingerprint = OnceCommand.FingerprintOf(_context, single, innerArgs);
             fingerprint =
-                _resumedFingerprint is { } original ? new RequestFingerprint(original, original) : fingerprint;
-            ReadOnlySpan<byte> token = _parser.Args(payload)[1];
-            return new OnceRequest(token, Prefetcher.HashOf(token, context.Entry), fingerprint, slot, version);
+                request.ResumedFingerprint is { } original ? new RequestFingerprint(original, original) : fingerprint;
+            ReadOnlySpan<byte> token = request.Words[1];
+            return new OnceRequest(token, Prefetcher.HashOf(token, _context.Step.Entry), fingerprint, slot, version);
         }
 
+        ReadOnlySpan<byte> payload = request.Payload.Span;
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
         bool needsCallerRights = _commands.Any(payload, static command => command.NeedsCallerRights);
-        return new OnceRequest(_token.Span, SipHash.Hash(_token.Span),
-            OnceCommand.FingerprintOf(context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? -1, version);
-    }
-
-    /// <summary>The arguments of a single command, without its token.</summary>
-    private CommandArgs ArgsIn(ReadOnlySpan<byte> payload)
-    {
-        CommandArgs args = _parser.Args(payload);
-        return _hasIdempotencyToken ? args.From(OnceCommand.PrefixArgumentCount) : args;
+        return new OnceRequest(request.Token.Span, SipHash.Hash(request.Token.Span),
+            OnceCommand.FingerprintOf(_context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? -1,
+            version);
     }
 
     /// <summary>Whether this shard group serves the request. Writes the redirection if not.</summary>
-    private bool IsAdmitted(ReadOnlySpan<byte> payload) => context.Slots is not { } slots
-        || (_command is null ? slots.AdmitsAll(payload[TransactionPayload.Read(payload).FramesAt..])
-            : slots.Admits(_command, ArgsIn(payload)));
+    private bool IsAdmitted(in PreparedRequest request) => _context.State.Slots is not { } slots
+        || (request.Command is { } command ? slots.Admits(command, request.Args)
+            : slots.AdmitsAll(request.Payload.Span[TransactionPayload.Read(request.Payload.Span).FramesAt..]));
 
-    private void RunRequest(ReadOnlySpan<byte> payload, EngineClient? client)
+    private void RunRequest(in PreparedRequest request, EngineClient? client)
     {
-        if (_command is not null)
-        {
-            RunMeasured(_command, ArgsIn(payload), client);
-            return;
-        }
-
-        long started = meter?.Start() ?? 0;
-        RunTransaction(payload, client);
-        if (_exec is not null)
-            meter?.OnExecuted(_exec, default, started, failed: false, client);
-    }
-
-    /// <summary>Tracks the keys that a script reads, for its client's cache.</summary>
-    private void TrackScriptRead(Command command, CommandArgs args) =>
-        _invalidations.TrackRead(_scriptReader!, command, args);
-
-    /// <summary>
-    /// Handles a bug that makes a command throw in the same way on every node: reports the exception and replaces the
-    /// reply with an error. The replicas are still identical, so the cluster can continue.
-    /// </summary>
-    private void ReplyInternalError(Exception exception, int replyAt)
-    {
-        onDefect?.Invoke(exception);
-        context.Reply.Truncate(replyAt);
-        context.Reply.Error("ERR internal error, see the server's log"u8);
-    }
-
-    private void RunMeasured(Command command, CommandArgs args, EngineClient? client)
-    {
-        if (context.Forbids(command))
-        {
-            context.Reply.Error(Errors.ReadOnly); // the cluster became read-only after the request was accepted
-            return;
-        }
-
-        int errors = context.Reply.ErrorCount;
-        // MONITOR must show a script command before the commands that the script calls.
-        if (command.Has(CommandFlags.SkipMonitor) && client is not null)
-            context.CallObserver = meter?.OnScriptStarting(command, args, client);
-
-        _scriptReader = command is ScriptCommand ? client?.Tracking : null;
-        context.ScriptReads = _scriptReader is null ? null : _scriptReads ??= TrackScriptRead;
-        long started = meter?.Start() ?? 0;
-        int replyStart = context.Reply.Length;
-        context.Run(command, args);
-        client?.Database = context.Keyspace.Number; // SELECT in a transaction may have changed it
-        context.CallObserver = null;
-        context.ScriptReads = null;
-        if (!context.WillRunAgain)
-        {
-            meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client,
-                context.Reply.Length - replyStart);
-            if (client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && command is not ScriptCommand)
-                _invalidations.TrackRead(session, command, args);
-        }
-    }
-
-    /// <summary>Runs the commands of a transaction in order, and writes the array of their replies.</summary>
-    private void RunTransaction(ReadOnlySpan<byte> payload, EngineClient? client)
-    {
-        (int count, int framesAt) = TransactionPayload.Read(payload);
-        ReadOnlySpan<byte> frames = payload[framesAt..];
-        if (!AreConditionsMet(ref frames))
-            return;
-
-        context.Reply.ArrayHeader(count);
-        context.IsInTransaction = true;
-        for (int position = 0; !frames.IsEmpty; position++)
-        {
-            int length = Parse(frames);
-            ReadOnlySpan<byte> frame = frames[..length];
-            // If a request may contain a password, the Raft log holds only a placeholder for it. The client's node has
-            // the original request, and runs that instead.
-            if (client?.UnloggedRequestAt(position) is { } unlogged)
-            {
-                Parse(unlogged);
-                frame = unlogged;
-            }
-
-            CommandArgs args = _parser.Args(frame);
-            RunQueued(Resolve(args), args, client);
-            frames = frames[length..];
-        }
-
-        context.IsInTransaction = false;
-    }
-
-    /// <summary>
-    /// An EXEC with conditions is stored as the first frame, before the queued commands. If that frame exists, this
-    /// method skips it and returns whether the conditions hold. Otherwise it returns true.
-    /// </summary>
-    private bool AreConditionsMet(ref ReadOnlySpan<byte> frames)
-    {
-        if (frames.IsEmpty)
-            return true;
-
-        int length = Parse(frames);
-        CommandArgs first = _parser.Args(frames[..length]);
-        if (!first.Is(0, "exec"u8))
-            return true;
-
-        frames = frames[length..];
-        return ExecConditions.AreMet(context, first);
-    }
-
-    /// <summary>
-    /// Looks a command up, or writes the error. A command that is newer than the group version is rejected: older
-    /// members do not know it and change nothing, so this member must change nothing either.
-    /// </summary>
-    private Command? Resolve(CommandArgs args)
-    {
-        Command? command = context.Table.Resolve(args, context.Reply);
-        if (command is null || command.Since <= context.Version)
-            return command;
-
-        context.Reply.Error(Errors.NotSupportedByAll(command.FullName));
-        return null;
-    }
-
-    /// <summary>
-    /// Runs one command of a transaction. A node-local command touches no data, so only the client's own node runs it.
-    /// </summary>
-    private void RunQueued(Command? command, CommandArgs args, EngineClient? client)
-    {
-        if (command?.Handler is not null)
-        {
-            RunMeasured(command, args, client);
-        }
-        else if (command is not null && client is not null)
-        {
-            int errors = context.Reply.ErrorCount;
-            long started = meter?.Start() ?? 0;
-            int replyAt = context.Reply.Length;
-            try
-            {
-                client.ExecuteInTransaction(command, args, context.Reply);
-            }
-            catch (Exception exception) when (exception is not OutOfMemoryException)
-            {
-                // The other nodes run the rest of the transaction, so this node must continue too.
-                ReplyInternalError(exception, replyAt);
-            }
-
-            meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);
-        }
-    }
-
-    private int Parse(ReadOnlySpan<byte> frame)
-    {
-        // Requests are parsed on arrival, so only complete ones enter the log.
-        return _parser.Parse(frame, out int length) == ParseStatus.Complete && _parser.Count > 0
-            ? length
-            : throw new InvalidDataException("An entry does not hold a complete command.");
+        if (request.Command is { } command)
+            RunMeasured(command, request.Args, client);
+        else
+            _transactions.Run(request.Payload.Span, client);
     }
 }

@@ -13,37 +13,25 @@ internal static class EngineState
     public static CommandContext Create(
         CommandTable? table = null, ReplicatedUsers? users = null, Action<CommandContext>? extend = null)
     {
-        CommandContext context = new()
-        {
-            Databases = new Databases(),
-            Table = table ?? new CommandTable(ReplicatedCommands.Rows),
-        };
+        CommandContext context = new() { Table = table ?? new CommandTable(ReplicatedCommands.Rows) };
         if (users is not null)
-            context.Users = users;
+            context.State.Parts.Get(_ => users);
 
-        context.Users.EntryTime = () => context.Now;
-        context.SnapshotParts =
+        ReplicatedUsers.Of(context).EntryTime = () => context.Now;
+        context.State.SnapshotParts =
         [
             new ReservationsPart(context),
-            new BlockedClientsPart(context.Databases.Blocked), context.Scripts.Cache, context.Scripts.Libraries,
+            new BlockedClientsPart(context.Databases.Blocked), Scripts.Of(context).Cache, Scripts.Of(context).Libraries,
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
-            context.ReplicatedWatches, context.SubscriberCounts,
+            context.State.ReplicatedWatches, SubscriberCounts.Of(context),
         ];
-        context.EntryKinds.Add(
-            EntryPayload.Subscribers, new EntryKind(context.SubscriberCounts.Apply, SubscribersPayload.IsQuick));
+        context.State.EntryKinds.Add(
+            EntryPayload.Subscribers, new EntryKind(SubscriberCounts.Of(context).Apply, SubscribersPayload.IsQuick));
         extend?.Invoke(context);
 
         // Restoring users notifies the node's connections, so users come last, when the rest of the state is already
         // restored.
-        context.SnapshotParts.Add(context.Users);
+        context.State.SnapshotParts.Add(ReplicatedUsers.Of(context));
         return context;
     }
 }
-
-/// <summary>A kind of log entry that a module adds, identified by the first byte of its payload.</summary>
-/// <param name="Apply">Applies a payload. Must be deterministic.</param>
-/// <param name="IsQuick">
-/// Whether a payload is cheap enough to be applied on a network thread instead of the apply thread. Null means that
-/// every payload is.
-/// </param>
-internal sealed record EntryKind(Action<ReadOnlySpan<byte>> Apply, Func<ReadOnlySpan<byte>, bool>? IsQuick = null);

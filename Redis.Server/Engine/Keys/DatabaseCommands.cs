@@ -156,10 +156,11 @@ internal static class DatabaseCommands
     /// </summary>
     private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
     {
-        if (context.Version >= GroupVersion.Databases && context.Slots is null)
+        if (context.Version >= GroupVersion.Databases && context.State.Slots is null)
             return true;
         context.Reply.Error(
-            context.RepliesToScript || context.Slots is not null ? legacyError : Errors.OnlyFirstDatabase);
+            context.Request.RepliesToScript || context.State.Slots is not null
+                ? legacyError : Errors.OnlyFirstDatabase);
         return false;
     }
 

@@ -3,7 +3,7 @@ namespace Redis.Server.Engine;
 /// <summary>
 /// EXPIRE, TTL and related commands. Expiry times are stored as Unix milliseconds by the leader's clock. EXPIRE adds
 /// its argument to the timestamp of its log entry (<see cref="CommandContext.Now"/>), so that all nodes store the same
-/// time. TTL uses the leader's current time (<see cref="CommandContext.LeaderClockNow"/>), so that the result keeps
+/// time. TTL uses the leader's current time (<see cref="EngineStep.LeaderClockNow"/>), so that the result keeps
 /// falling while no entries are written.
 /// </summary>
 internal static class ExpireCommands
@@ -59,10 +59,10 @@ internal static class ExpireCommands
     }
 
     public static void Ttl(CommandContext context, CommandArgs args) =>
-        ReplyTtl(context, args[1], context.LeaderClockNow, isSeconds: true);
+        ReplyTtl(context, args[1], context.Step.LeaderClockNow, isSeconds: true);
 
     public static void PTtl(CommandContext context, CommandArgs args) =>
-        ReplyTtl(context, args[1], context.LeaderClockNow, isSeconds: false);
+        ReplyTtl(context, args[1], context.Step.LeaderClockNow, isSeconds: false);
 
     public static void ExpireTime(CommandContext context, CommandArgs args) =>
         ReplyTtl(context, args[1], baseTime: 0, isSeconds: true);

@@ -146,8 +146,8 @@ internal static class KeyCommands
     /// </summary>
     private static void EndFlush(CommandContext context, CommandArgs args)
     {
-        if (!context.IsInTransaction && !IsAsync(args))
-            context.OnDatabaseFlushed();
+        if (!context.Request.IsInTransaction && !IsAsync(args))
+            context.Observers.OnFlushed();
 
         context.Reply.Ok();
     }

@@ -48,7 +48,7 @@ internal static class ObjectCommands
     public static void IdleTime(CommandContext context, CommandArgs args)
     {
         if (TryFind(context, args[2], out _))
-            context.Reply.Integer(context.Keyspace.IdleSeconds(args[2], context.LeaderClockNow));
+            context.Reply.Integer(context.Keyspace.IdleSeconds(args[2], context.Step.LeaderClockNow));
     }
 
     public static void RefCount(CommandContext context, CommandArgs args)

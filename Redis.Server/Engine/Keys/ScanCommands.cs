@@ -70,7 +70,7 @@ internal static class ScanCommands
         const int MaxTries = 100;
         for (int tries = 0; tries < MaxTries && keyspace.Count > 0; tries++)
         {
-            int index = context.Random.Next(keyspace.Count);
+            int index = context.Step.Random.Next(keyspace.Count);
             if (keyspace.IsExpiredAt(index))
                 continue;
             context.Reply.BulkString(keyspace.KeyAt(index));

@@ -217,7 +217,7 @@ internal static class SortCommands
     /// </summary>
     private static bool TryScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
     {
-        if (context.UsesRedis88Replies && !context.IsFromSource)
+        if (context.UsesRedis88Replies && !context.Request.IsFromSource)
             return Numbers.TryParseDouble(text, out score);
         int end = text.IndexOf((byte)0);
         text = end < 0 ? text : text[..end];

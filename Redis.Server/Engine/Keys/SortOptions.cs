@@ -96,7 +96,7 @@ internal sealed class SortOptions
     /// all keys. A null caller is an unrestricted user.
     /// </summary>
     private static bool MayReadAnyKey(CommandContext context, CommandArgs args) =>
-        context.Caller is not { } caller
+        context.Request.Caller is not { } caller
             || (context.Table.Find(args[0]) is { } command && caller.CanReadAnyKey(command, args));
 
     private static int Fail(CommandContext context, ReadOnlySpan<byte> error)

@@ -17,7 +17,7 @@ internal static class WatchCommands
     private static void Watch(CommandContext context, CommandArgs args)
     {
         // There is no watch set if the caller is not a connection that could later send EXEC, DISCARD or UNWATCH.
-        if (context.Watches is not { } watches)
+        if (context.Request.Watches is not { } watches)
         {
             context.Reply.Error("ERR WATCH needs a client that can end it"u8);
             return;

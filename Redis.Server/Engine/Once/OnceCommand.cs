@@ -108,7 +108,7 @@ internal static class OnceCommand
                 sum = Mix(sum, SipHash.Hash(bytes));
 
             if (needsCallerRights)
-                sum = Mix(sum, context.Caller?.NameHash ?? 0);
+                sum = Mix(sum, context.Request.Caller?.NameHash ?? 0);
         }
 
         return new RequestFingerprint(sum, legacy);

@@ -93,7 +93,7 @@ internal sealed class OnceExecutor(CommandContext context)
         }
 
         // The client has retried, so it no longer waits for the reply to the earlier attempt.
-        context.Waiting.Supersede(waiter);
+        context.State.Waiting.Supersede(waiter);
         return false;
     }
 
@@ -104,7 +104,8 @@ internal sealed class OnceExecutor(CommandContext context)
         CapturedReply.Version = version;
         CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
         context.Reply = CapturedReply;
-        context.RepliesToScript = true; // like a reply to a script, this reply is built on every node
+        // Like a reply to a script, this reply is built on every node.
+        context.Request = context.Request with { RepliesToScript = true };
         _changedKeysAtBegin = context.Databases.ChangedKeys;
         _hasScriptWritten = false;
     }
@@ -130,24 +131,24 @@ internal sealed class OnceExecutor(CommandContext context)
     {
         RespWriter reply = context.Reply = _clientReply!;
         _clientReply = null;
-        context.RepliesToScript = false;
+        context.Request = context.Request with { RepliesToScript = false };
         if (CapturedReply.IsDropped)
         {
             Replies.Add(request, [], context.Now + context.Options.OnceRetention);
             reply.Error(TooLong);
         }
-        else if (!context.Waiting.IsWaiting)
+        else if (!context.State.Waiting.IsWaiting)
         {
-            if (context.Waiting.Reserving is { Taken.Count: > 0 } reservation)
+            if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
                 reservation.TokenReply = CapturedReply.Written.ToArray();
             else
                 Store(request, CapturedReply.Written);
 
             Send(CapturedReply.Written, request.Version, reply);
         }
-        else if (!context.Waiting.IsServing) // a command that blocks again already has its token attached
+        else if (!context.State.Waiting.IsServing) // a command that blocks again already has its token attached
         {
-            context.Databases.Blocked.AttachToken(context.Entry, new OnceWaiter(request));
+            context.Databases.Blocked.AttachToken(context.Step.Entry, new OnceWaiter(request));
         }
 
         CapturedReply.Clear();

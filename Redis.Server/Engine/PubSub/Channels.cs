@@ -1,8 +1,5 @@
 namespace Redis.Server.Engine;
 
-/// <summary>Receives a published message.</summary>
-internal delegate void ChannelMessage(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message);
-
 /// <summary>
 /// Tracks the subscriptions of this node's clients and delivers messages to them. Subscriptions are node-local; only
 /// their numbers are replicated (<see cref="SubscriberCounts"/>). Apply thread only.
@@ -17,9 +14,6 @@ internal sealed class Channels
 
     /// <summary>The publisher of keyspace notifications; null while they are disabled.</summary>
     public KeyspaceNotifications? Notifications { get; set; }
-
-    /// <summary>Forwards each PUBLISH to the other shard groups.</summary>
-    public ChannelMessage? ForwardToOtherGroups { get; set; }
 
     /// <summary>The id under which this node's subscribers are counted; 0 outside a cluster.</summary>
     public Func<int> NodeId { get; set; } = static () => 0;

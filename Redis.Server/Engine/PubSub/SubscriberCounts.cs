@@ -24,6 +24,9 @@ internal sealed class SubscriberCounts : ISnapshotPart
     /// <summary>The last accepted report of each node.</summary>
     public IEnumerable<ReportId> Reports => _nodes.Values.Select(static counts => counts.Last);
 
+    public static SubscriberCounts Of(CommandContext context) =>
+        context.State.Parts.Get(static _ => new SubscriberCounts());
+
     /// <summary>The last accepted report of a node; null if it has none, or its counts were dropped.</summary>
     public ReportId? LastOf(int node) => _nodes.GetValueOrDefault(node)?.Last;
 

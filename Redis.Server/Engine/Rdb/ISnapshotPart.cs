@@ -2,7 +2,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Replicated state other than keys (blocked commands, functions, users, …), which a snapshot must therefore include.
-/// Registered in <see cref="CommandContext.SnapshotParts"/>. Its methods run on the apply thread, between log entries.
+/// Registered in <see cref="ReplicatedState.SnapshotParts"/>. Its methods run on the apply thread, between log entries.
 /// </summary>
 internal interface ISnapshotPart
 {

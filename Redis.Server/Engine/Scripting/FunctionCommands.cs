@@ -36,7 +36,7 @@ internal static class FunctionCommands
 
     private static void Call(CommandContext context, CommandArgs args, bool isReadOnly)
     {
-        if (context.Scripts.Libraries.Find(args[1]) is not { } found)
+        if (Scripts.Of(context).Libraries.Find(args[1]) is not { } found)
         {
             context.Reply.Error("ERR Function not found"u8);
             return;
@@ -51,8 +51,8 @@ internal static class FunctionCommands
         // Run only the part of the library's code that this function needs, provided that all members support this. All
         // members must switch together, because they must count the same number of Lua instructions.
         bool isPart = context.Version >= GroupVersion.LibraryParts;
-        int code = isPart ? context.Scripts.Libraries.PartFor(found.Library, name) : found.Library.Compiled;
-        context.Scripts.Engine.RunFunction(code, isPart, name, run, args, keys);
+        int code = isPart ? Scripts.Of(context).Libraries.PartFor(found.Library, name) : found.Library.Compiled;
+        Scripts.Of(context).Engine.RunFunction(code, isPart, name, run, args, keys);
     }
 
     private static void Load(CommandContext context, CommandArgs args)
@@ -74,7 +74,7 @@ internal static class FunctionCommands
         {
             context.Reply.BulkString(Encoding.Latin1.GetBytes(same.Name));
         }
-        else if (context.Scripts.Libraries.Load(code, replaces, out string error) is { } library)
+        else if (Scripts.Of(context).Libraries.Load(code, replaces, out string error) is { } library)
         {
             context.Reply.BulkString(Encoding.Latin1.GetBytes(library.Name));
             NotifyChanged(context, library.Name);
@@ -91,26 +91,26 @@ internal static class FunctionCommands
     /// exists". Returns the library if this load is such a repeat, otherwise null.
     /// </summary>
     private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code) =>
-        context.Scripts.Libraries.Find(code) is { } same
-            && context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name) == true
+        Scripts.Of(context).Libraries.Find(code) is { } same
+            && context.State.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name) == true
                 ? same : null;
 
     /// <summary>Reports changed libraries, so that they are propagated to the other shards.</summary>
     private static void NotifyChanged(CommandContext context, params IEnumerable<string> libraries)
     {
         foreach (string name in libraries)
-            context.SharedItemObserver?.OnItemChanged(SharedItemKind.Library, name);
+            context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.Library, name);
     }
 
     private static void Delete(CommandContext context, CommandArgs args)
     {
         string name = Encoding.Latin1.GetString(args[2]);
-        if (context.Scripts.Libraries.Delete(name))
+        if (Scripts.Of(context).Libraries.Delete(name))
         {
             context.Reply.Ok();
             NotifyChanged(context, name);
         }
-        else if (context.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, name) == true)
+        else if (context.State.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, name) == true)
         {
             // The deletion was already propagated from another shard, and the client is only repeating it.
             context.Reply.Ok();
@@ -136,7 +136,7 @@ internal static class FunctionCommands
         }
 
         string[] before = LibraryNames(context);
-        context.Scripts.Libraries.Clear();
+        Scripts.Of(context).Libraries.Clear();
         context.Reply.Ok();
         NotifyChanged(context, before);
     }
@@ -144,7 +144,7 @@ internal static class FunctionCommands
     private static void Dump(CommandContext context, CommandArgs args)
     {
         using FunctionPayload payload = new();
-        context.Reply.BulkString(payload.Write(context.Scripts.Libraries.All.Select(library => library.Code)));
+        context.Reply.BulkString(payload.Write(Scripts.Of(context).Libraries.All.Select(library => library.Code)));
     }
 
     private static void Restore(CommandContext context, CommandArgs args)
@@ -167,7 +167,7 @@ internal static class FunctionCommands
         if (isReadable && !flushes && !replaces)
             codes.RemoveAll(code => FindPropagatedLibrary(context, code) is not null);
 
-        if (!isReadable || !context.Scripts.Libraries.TryRestore(codes, flushes, replaces, out error))
+        if (!isReadable || !Scripts.Of(context).Libraries.TryRestore(codes, flushes, replaces, out error))
         {
             context.Reply.Error(error);
             return;
@@ -175,23 +175,23 @@ internal static class FunctionCommands
 
         context.Reply.Ok();
         NotifyChanged(context, before.Union(
-            codes.Select(code => context.Scripts.Libraries.Find(code)?.Name).OfType<string>()));
+            codes.Select(code => Scripts.Of(context).Libraries.Find(code)?.Name).OfType<string>()));
     }
 
     private static string[] LibraryNames(CommandContext context) =>
-        [.. context.Scripts.Libraries.All.Select(library => library.Name)];
+        [.. Scripts.Of(context).Libraries.All.Select(library => library.Name)];
 
     private static void WrongArguments(CommandContext context, CommandArgs args) =>
         context.Reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],
             "'. Try FUNCTION HELP."u8);
 
     private static void Kill(CommandContext context, CommandArgs args) =>
-        context.Scripts.Monitor.Kill(context.Reply, isFunction: true);
+        Scripts.Of(context).Monitor.Kill(context.Reply, isFunction: true);
 
     private static void Stats(CommandContext context, CommandArgs args)
     {
         RespWriter reply = context.Reply;
-        if (context.Scripts.Monitor is { IsFunction: false, BusyError: { } busy })
+        if (Scripts.Of(context).Monitor is { IsFunction: false, BusyError: { } busy })
         {
             reply.Raw(busy);
             return;
@@ -199,15 +199,15 @@ internal static class FunctionCommands
 
         reply.MapHeader(2);
         reply.BulkString("running_script"u8);
-        context.Scripts.Monitor.WriteRunningScript(reply);
+        Scripts.Of(context).Monitor.WriteRunningScript(reply);
         reply.BulkString("engines"u8);
         reply.MapHeader(1);
         reply.BulkString("LUA"u8);
         reply.MapHeader(2);
         reply.BulkString("libraries_count"u8);
-        reply.Integer(context.Scripts.Libraries.Count);
+        reply.Integer(Scripts.Of(context).Libraries.Count);
         reply.BulkString("functions_count"u8);
-        reply.Integer(context.Scripts.Libraries.FunctionCount);
+        reply.Integer(Scripts.Of(context).Libraries.FunctionCount);
     }
 
     private static void List(CommandContext context, CommandArgs args)
@@ -238,7 +238,7 @@ internal static class FunctionCommands
         }
 
         FunctionLibrary[] shown =
-            [.. context.Scripts.Libraries.All.Where(library => pattern is null
+            [.. Scripts.Of(context).Libraries.All.Where(library => pattern is null
                 || Glob.Matches(pattern, Encoding.Latin1.GetBytes(library.Name), ignoreCase: true))];
         context.Reply.ArrayHeader(shown.Length);
         foreach (FunctionLibrary library in shown)

@@ -15,14 +15,14 @@ internal static class KeylessCommands
         {
             case "time":
                 reply.ArrayHeader(2);
-                reply.BulkInteger(context.LeaderClockNow / 1000);
-                reply.BulkInteger(context.LeaderClockNow % 1000 * 1000);
+                reply.BulkInteger(context.Step.LeaderClockNow / 1000);
+                reply.BulkInteger(context.Step.LeaderClockNow % 1000 * 1000);
                 break;
             case "wait" or "waitaof":
                 // A script cannot block, and the number of replicas that have persisted the entry is not deterministic.
                 // Report a majority, which is guaranteed because the entry is committed.
                 if (WaitArguments.TryParse(args, context.Now, reply, out WaitArguments wanted))
-                    wanted.Reply(reply, isLocal: true, context.Majority - 1);
+                    wanted.Reply(reply, isLocal: true, context.State.Majority - 1);
                 break;
             case "echo":
                 reply.BulkString(args[1]);

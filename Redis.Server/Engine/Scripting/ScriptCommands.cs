@@ -84,8 +84,8 @@ internal static class ScriptCommands
         CommandContext context, ScriptFlags flags, bool hasDeclaredFlags, bool isReadOnlyCall)
     {
         bool isDeclaredReadOnly = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
-        bool isReadOnly = isDeclaredReadOnly || !context.IsApplying;
-        bool isOverMaxmemory = context.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
+        bool isReadOnly = isDeclaredReadOnly || !context.Step.IsApplying;
+        bool isOverMaxmemory = context.Request.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
         if (!hasDeclaredFlags)
             return new ScriptRun(isReadOnly, IsOverMaxMemory: isOverMaxmemory);
         if (isReadOnlyCall && (flags & ScriptFlags.NoWrites) == 0)
@@ -98,7 +98,7 @@ internal static class ScriptCommands
         {
             // Redis has two errors for this case. Normally it rejects the command up front, with the general OOM error.
             // Inside MULTI/EXEC it gives the error that is specific to scripts.
-            context.Reply.Error(context.IsInTransaction
+            context.Reply.Error(context.Request.IsInTransaction
                 ? "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"u8
                 : "OOM command not allowed when used memory > 'maxmemory'."u8);
             return null;
@@ -120,12 +120,13 @@ internal static class ScriptCommands
     {
         if (!TryParseKeyCount(context, args, Errors.NotInteger, out int keys))
             return;
-        Scripts scripts = context.Scripts;
+        Scripts scripts = Scripts.Of(context);
         CachedScript? script = scripts.Cache.FindBySource(args[1]);
         bool isNew = script is null;
-        if (isNew && context.MayWriteBack)
+        if (isNew && context.Step.MayWriteBack)
         {
-            context.NeedsWriteBack = true; // a log entry must add the script to every replica's cache
+            // A log entry must add the script to every replica's cache.
+            context.Request = context.Request with { NeedsWriteBack = true };
             return;
         }
 
@@ -133,15 +134,15 @@ internal static class ScriptCommands
             return;
 
         // Older releases never evict scripts, so eviction starts only once all members support it.
-        if (isNew && context.IsApplying && context.Version >= GroupVersion.RecentScripts)
+        if (isNew && context.Step.IsApplying && context.Version >= GroupVersion.RecentScripts)
             scripts.Cache.AddEvictable(script);
-        else if (isNew && context.IsApplying)
+        else if (isNew && context.Step.IsApplying)
             scripts.Cache.Pin(script);
 
         Run(context, script, args, keys, isReadOnly);
 
         // A read does not add a new script to the cache, so free the script's compiled code.
-        if (isNew && !context.IsApplying && script.Compiled is { } compiled)
+        if (isNew && !context.Step.IsApplying && script.Compiled is { } compiled)
             scripts.Engine.Release(compiled);
     }
 
@@ -151,7 +152,7 @@ internal static class ScriptCommands
         int keys = 0;
         if (args[1].Length == ScriptCache.DigestLength && !TryParseKeyCount(context, args, Errors.NotInteger, out keys))
             return;
-        if (context.Scripts.Cache.Find(args[1]) is { } script)
+        if (Scripts.Of(context).Cache.Find(args[1]) is { } script)
             Run(context, script, args, keys, isReadOnly);
         else
             context.Reply.Error("NOSCRIPT No matching script. Please use EVAL."u8);
@@ -159,20 +160,21 @@ internal static class ScriptCommands
 
     private static void Run(CommandContext context, CachedScript script, CommandArgs args, int keys, bool isReadOnly)
     {
-        ScriptCache cache = context.Scripts.Cache;
-        if (context.MayWriteBack && cache.IsNearEviction(script))
+        ScriptCache cache = Scripts.Of(context).Cache;
+        if (context.Step.MayWriteBack && cache.IsNearEviction(script))
         {
-            context.NeedsWriteBack = true; // a log entry must first refresh the script's LRU position on every replica
+            // A log entry must first refresh the script's LRU position on every replica.
+            context.Request = context.Request with { NeedsWriteBack = true };
         }
-        else if (context.Scripts.Compile(script, out string error) is not { } compiled)
+        else if (Scripts.Of(context).Compile(script, out string error) is not { } compiled)
         {
             ReplyNotCompiled(context, error);
         }
         else if (Admit(context, script.Header.Flags, script.Header.HasHeader, isReadOnly) is { } run)
         {
-            if (context.IsApplying)
+            if (context.Step.IsApplying)
                 cache.Touch(script);
-            context.Scripts.Engine.RunScript(compiled, script.Sha, run, args, keys);
+            Scripts.Of(context).Engine.RunScript(compiled, script.Sha, run, args, keys);
         }
     }
 
@@ -188,7 +190,7 @@ internal static class ScriptCommands
         }
 
         CachedScript script = new(sha, body.ToArray(), header);
-        if (context.Scripts.Compile(script, out error) is not null)
+        if (Scripts.Of(context).Compile(script, out error) is not null)
             return script;
         ReplyNotCompiled(context, error);
         return null;
@@ -200,11 +202,11 @@ internal static class ScriptCommands
     private static void Load(CommandContext context, CommandArgs args)
     {
         string sha = ScriptCache.ComputeDigest(args[2]);
-        if ((context.Scripts.Cache.Find(sha) ?? CompileNew(context, sha, args[2])) is not { } script)
+        if ((Scripts.Of(context).Cache.Find(sha) ?? CompileNew(context, sha, args[2])) is not { } script)
             return;
 
-        context.Scripts.Cache.Pin(script);
-        context.SharedItemObserver?.OnItemChanged(SharedItemKind.Script, sha);
+        Scripts.Of(context).Cache.Pin(script);
+        context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.Script, sha);
         context.Reply.BulkString(Encoding.ASCII.GetBytes(sha));
     }
 
@@ -212,7 +214,7 @@ internal static class ScriptCommands
     {
         context.Reply.ArrayHeader(args.Count - 2);
         for (int i = 2; i < args.Count; i++)
-            context.Reply.Integer(context.Scripts.Cache.Find(args[i]) is not null);
+            context.Reply.Integer(Scripts.Of(context).Cache.Find(args[i]) is not null);
     }
 
     private static void Flush(CommandContext context, CommandArgs args)
@@ -223,13 +225,13 @@ internal static class ScriptCommands
             return;
         }
 
-        context.Scripts.Cache.Clear();
-        context.SharedItemObserver?.OnScriptsFlushed();
+        Scripts.Of(context).Cache.Clear();
+        context.State.SharedItemObserver?.OnScriptsFlushed();
         context.Reply.Ok();
     }
 
     private static void Kill(CommandContext context, CommandArgs args) =>
-        context.Scripts.Monitor.Kill(context.Reply, isFunction: false);
+        Scripts.Of(context).Monitor.Kill(context.Reply, isFunction: false);
 
     private static void Debug(CommandContext context, CommandArgs args)
     {

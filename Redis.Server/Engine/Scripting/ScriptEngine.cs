@@ -70,7 +70,7 @@ internal sealed class ScriptEngine : IDisposable
         _machine.OnPause = monitor.OnPause;
         _redis = new RedisLibrary(_machine, context, log);
         _json = new JsonLibrary(_machine);
-        _math = new MathLibrary(() => context.Random);
+        _math = new MathLibrary(() => context.Step.Random);
         foreach (string library in new[] { "base", "string", "table", "math", "coroutine" })
             _machine.OpenLibrary(library);
         LuaThread lua = _machine.Script;
@@ -251,7 +251,7 @@ internal sealed class ScriptEngine : IDisposable
         _machine.Begin();
         // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only once all members
         // enforce the limit.
-        _machine.LimitsResultLength = !_context.IsApplying || _context.Version >= GroupVersion.Streams;
+        _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.Streams;
         _redis.Begin(run);
         _json.Begin();
         _math.Begin();
@@ -305,15 +305,15 @@ internal sealed class ScriptEngine : IDisposable
         Begin(run);
         PushTable(lua, args, 3, keys);
         PushTable(lua, args, 3 + keys, args.Count - 3 - keys);
-        bool wasInTransaction = _context.IsInTransaction;
-        _context.IsInTransaction = true;
+        bool wasInTransaction = _context.Request.IsInTransaction;
+        _context.Request = _context.Request with { IsInTransaction = true };
         int database = _context.Keyspace.Number;
-        ScriptLimits limits = _context.ScriptLimits;
+        ScriptLimits limits = _context.Request.ScriptLimits;
         _monitor.Begin(this, name, isFunction);
         LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory);
         _monitor.End();
         _context.Select(database); // SELECT in a script does not affect the caller
-        _context.IsInTransaction = wasInTransaction;
+        _context.Request = _context.Request with { IsInTransaction = wasInTransaction };
         switch (outcome)
         {
             case LuaOutcome.Returned:
@@ -524,7 +524,7 @@ internal sealed class ScriptEngine : IDisposable
     private int Clock(LuaThread lua)
     {
         const double InstructionsPerSecond = 1e8;
-        lua.Push(_context.LeaderClockNow / 1000.0 + _machine.InstructionsUsed / InstructionsPerSecond);
+        lua.Push(_context.Step.LeaderClockNow / 1000.0 + _machine.InstructionsUsed / InstructionsPerSecond);
         return 1;
     }
 

@@ -89,13 +89,13 @@ internal sealed class ScriptMonitor(CommandContext context)
         _engine = engine;
         _name = name;
         _isFunction = isFunction;
-        _isReplicated = context.IsApplying && Host is not null;
+        _isReplicated = context.Step.IsApplying && Host is not null;
         _isKilled = false;
         LastVerdict = ScriptVerdict.Continue;
         _startedAt = _servedAt = Milliseconds;
-        if (_entryIndex != context.Entry.Index)
+        if (_entryIndex != context.Step.Entry.Index)
         {
-            _entryIndex = context.Entry.Index;
+            _entryIndex = context.Step.Entry.Index;
             _decisionCount = 0;
         }
     }

@@ -43,6 +43,8 @@ internal sealed class Scripts : IDisposable
 
     private CommandContext Context { get; }
 
+    public static Scripts Of(CommandContext context) => context.State.Parts.Get(static owner => new Scripts(owner));
+
     /// <summary>Compiles the script if necessary. Returns its Lua registry reference, or null on error.</summary>
     public int? Compile(CachedScript script, out string error)
     {

@@ -54,7 +54,8 @@ internal sealed class ClientServices
     public required Channels Channels { get; init; }
 
     /// <summary>Delays changes of subscriptions until the log counts them.</summary>
-    public SubscriptionBarrier SubscriptionBarrier => field ??= new SubscriptionBarrier(Host, Context, Options.Raft);
+    public SubscriptionBarrier SubscriptionBarrier =>
+        field ??= new SubscriptionBarrier(Host, Context, Channels, Options.Raft);
 
     public required Scripts Scripts { get; init; }
 

@@ -60,10 +60,10 @@ internal sealed class ReportedRole(ClientServices services)
 
     /// <summary>
     /// Whether to report this node as a replica of the Raft leader. If the whole cluster replicates from an upstream
-    /// Redis (<c>Context.IsReplica</c>), a follower is always reported that way.
+    /// Redis (<c>Context.State.IsReplica</c>), a follower is always reported that way.
     /// </summary>
     public bool IsFollower(ClientSession session, RoleQuery query) =>
-        services.Host.IsFollower && (services.Context.IsReplica || !IsMaster(session, query));
+        services.Host.IsFollower && (services.Context.State.IsReplica || !IsMaster(session, query));
 
     /// <summary>
     /// Like <see cref="IsFollower"/>, but also records the answer in the session, so that the client is disconnected
@@ -76,7 +76,7 @@ internal sealed class ReportedRole(ClientServices services)
         if (!isMaster && !ServesWrites)
             _hasReportedOutage = true;
 
-        return !isMaster || (services.Host.IsFollower && services.Context.IsReplica);
+        return !isMaster || (services.Host.IsFollower && services.Context.State.IsReplica);
     }
 
     /// <summary>

@@ -252,7 +252,7 @@ internal static class ConnectionCommands
         {
             reply.BulkString("role"u8);
             bool isReplica = client.Services.Role.IsFollower(client.Session, RoleQuery.Routing)
-                || client.Services.Context.IsReplica;
+                || client.Services.Context.State.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }
 

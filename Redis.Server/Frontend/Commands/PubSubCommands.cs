@@ -29,11 +29,11 @@ internal static class PubSubCommands
     public static bool ReadsCounts(Command command) => command.Container == Rows[0] && command.Has(Flags);
 
     private static IEnumerable<byte[]> NamesOf(ClientServices services, SubscriptionKind kind) =>
-        services.Channels.NamesOf(kind).Concat(services.Context.SubscriberCounts.NamesOf(kind).Where(
+        services.Channels.NamesOf(kind).Concat(SubscriberCounts.Of(services.Context).NamesOf(kind).Where(
             name => services.Channels.SubscribersOf(kind, name) == 0 && CountElsewhere(services, kind, name) > 0));
 
     private static int CountElsewhere(ClientServices services, SubscriptionKind kind, ReadOnlySpan<byte> name) =>
-        services.Context.SubscriberCounts.SubscribersOf(kind, name, exceptNode: services.Host.Self.NodeId);
+        SubscriberCounts.Of(services.Context).SubscribersOf(kind, name, exceptNode: services.Host.Self.NodeId);
 
     private static LocalCommand Row(string name, int arity, NodeReplyHandler run) =>
         LocalCommand.ClientIndependent(name, arity, Flags, AclCategories.None, run, allowsPipelining: true);

@@ -66,7 +66,7 @@ internal static class SubscribeCommands
         }
 
         if (kind == SubscriptionKind.ShardChannel
-            && client.Services.Context.Slots?.RefusalOfChannels(names) is { } refusal)
+            && client.Services.Context.State.Slots?.RefusalOfChannels(names) is { } refusal)
         {
             reply.Error(refusal);
             return true;

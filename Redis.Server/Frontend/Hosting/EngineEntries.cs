@@ -16,8 +16,8 @@ internal static class EngineEntries
     }
 
     /// <summary>Applies a client's request at the position and time of its log entry.</summary>
-    public static void Apply(this CommandRunner runner, in LogEntry entry, EngineClient? client) =>
-        runner.Apply(entry.Id.Position, entry.Time, client);
+    public static void Apply(this CommandRunner runner, in PreparedRequest request, in LogEntry entry,
+        EngineClient? client) => runner.Apply(request, entry.Id.Position, entry.Time, client);
 
     /// <summary>Applies one of Raft's own entries (a new leader's no-op or a membership change).</summary>
     public static void Observe(this CommandRunner runner, in LogEntry entry) =>
@@ -25,5 +25,5 @@ internal static class EngineEntries
 
     /// <summary>Tells the engine how many voters the cluster has.</summary>
     public static void Observe(this CommandContext context, ClusterConfiguration configuration) =>
-        context.SetVoterCount(configuration.Members.Count(static member => member.IsVoter));
+        context.State.Majority = configuration.Members.Count(static member => member.IsVoter) / 2 + 1;
 }

@@ -20,7 +20,8 @@ internal static class ReplicationInfo
     {
         RaftStatus? status = StatusOf(services);
         ReplicationOffsets offsets = OffsetsOf(services, status);
-        InfoText.Section(text, "Replication", ("role", asFollower || services.Context.IsReplica ? "slave" : "master"));
+        InfoText.Section(text, "Replication",
+            ("role", asFollower || services.Context.State.IsReplica ? "slave" : "master"));
         if (asFollower)
             WriteLeader(text, status, offsets);
         else

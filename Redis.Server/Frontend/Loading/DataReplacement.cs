@@ -20,12 +20,19 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     public IncomingCopy? Copy { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Whether clients' writes are refused. Thread-safe.</summary>
-    public bool IsReadOnly => context.IsReplica || Copy is not null;
+    public bool IsReadOnly => context.State.IsReplica || Copy is not null;
 
     /// <summary>
     /// Set while commands from the upstream server run. They may write despite <see cref="IsReadOnly"/>.
     /// </summary>
     public bool IsApplyingUpstream { get; set; }
+
+    public static DataReplacement Of(CommandContext context) => context.State.Parts.Get(static owner =>
+    {
+        DataReplacement replacement = new(owner);
+        owner.State.WriteGuard = replacement;
+        return replacement;
+    });
 
     public bool Forbids(Command command) => IsReadOnly && command.ChangesKeys && !IsApplyingUpstream;
 
@@ -50,7 +57,7 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
         if (copy.Complete() is { } refusal)
             return refusal;
 
-        if (!context.Scripts.Libraries.TryRestore(copy.Extras.Functions, flushes: true, replaces: false,
+        if (!Scripts.Of(context).Libraries.TryRestore(copy.Extras.Functions, flushes: true, replaces: false,
             out string error))
         {
             return $"a function library cannot be loaded: {error}";
@@ -69,18 +76,4 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     }
 
     void ISnapshotPart.Restore(RdbExtras extras) => DropCopy();
-}
-
-/// <summary>Gives each <see cref="CommandContext"/> one <see cref="DataReplacement"/>, created on first use.</summary>
-internal static class DataReplacementParts
-{
-    extension(CommandContext context)
-    {
-        public DataReplacement Replacement => context.Parts.Get(static owner =>
-        {
-            DataReplacement replacement = new(owner);
-            owner.WriteGuard = replacement;
-            return replacement;
-        });
-    }
 }

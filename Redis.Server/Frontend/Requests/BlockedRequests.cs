@@ -61,7 +61,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         _rights = new WaiterRights(context, users, this, host);
         _reply = responder.CreateWriter(canBeDropped: true);
         _reply.MayGrowTo = length => _served?.Client.MayReceive(length) != false;
-        context.Waiting.Replies = this;
+        context.State.Waiting.Replies = this;
     }
 
     /// <summary>INFO blocked_clients.</summary>
@@ -80,7 +80,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void Add(EntryPosition entry, RequestStream stream, ClientRequest request, ReadOnlyMemory<byte> payload)
     {
         // With sharding, keep the request, so that it can be redirected if its key moves to another shard group.
-        request.MarkBlocked(_context.Slots is null ? default : payload.ToArray());
+        request.MarkBlocked(_context.State.Slots is null ? default : payload.ToArray());
         _streams[entry] = stream;
         stream.BlockedEntry = entry;
         if (ReasonToRemove(entry) is { } reason)
@@ -173,7 +173,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         _heldReplies[waiter.Id] = _reply.Written.ToArray();
         stream.BlockedEntry = null;
         stream.ForgetEntry(stream.Head!.Number);
-        _context.Invalidations.FlushOwnChanges();
+        _responder.Invalidations.FlushOwnChanges();
         OnStillBlocked();
     }
 
@@ -201,7 +201,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public RespWriter Begin(EntryPosition waiter)
     {
         RequestStream? stream = _served = _streams.GetValueOrDefault(waiter);
-        _context.Invalidations.WokenClient = stream?.Client.Subscriber;
+        _responder.Invalidations.WokenClient = stream?.Client.Subscriber;
         _reply.Clear();
         _reply.IsMuted = stream is null || stream.WantsNoReply;
         _reply.Version = stream?.ProtocolVersion ?? 2;
@@ -216,7 +216,7 @@ internal sealed class BlockedRequests : IWaiterReplies
             _heldReplies.Remove(waiter);
             stream.BlockedEntry = null;
             Answer(stream, stream.Head!);
-            _context.Invalidations.FlushOwnChanges();
+            _responder.Invalidations.FlushOwnChanges();
         }
 
         OnStillBlocked();
@@ -226,7 +226,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnStillBlocked()
     {
         _served = null;
-        _context.Invalidations.WokenClient = null;
+        _responder.Invalidations.WokenClient = null;
     }
 
     /// <summary>Logs that a waiter was rejected because its user has lost the permission.</summary>

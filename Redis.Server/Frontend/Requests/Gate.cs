@@ -135,7 +135,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         AclRights rights = client.Session.User.Rights;
         bool isOrdinary = (client.Session.IsAuthenticated || services.Users.AllowsAnonymous) && !client.HasLostUser
             && !client.Transaction.IsOpen && !client.ApplySide.ReceivesPushes && !services.IsOutOfMemory
-            && !services.Context.Replacement.IsReadOnly && services.Scripts.Monitor.BusyError is null
+            && !DataReplacement.Of(services.Context).IsReadOnly && services.Scripts.Monitor.BusyError is null
             && !services.Commands.HasRenamed && services.Options.Raft.IgnoredCommands.Count == 0;
         return isOrdinary ? rights : null;
     }
@@ -260,7 +260,7 @@ internal sealed class Gate(ClientServices services, ClientConnection client, Req
         if (MayAddData(command) && services.IsOutOfMemory && !pipeline.IsRoutedToOtherGroup && !hasIdempotencyToken)
             return OutOfMemoryReply.Build(services.Databases);
 
-        if (services.Context.Replacement.IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken
+        if (DataReplacement.Of(services.Context).IsReadOnly && ChangesKeys(command) && !hasIdempotencyToken
             && IsReadOnlyStateCurrent)
         {
             return ReadOnly;

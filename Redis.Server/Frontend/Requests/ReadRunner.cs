@@ -49,11 +49,11 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
         responder.BeginReply(stream);
 
-        // Prepare returns false if the command is too slow for a network thread.
-        if (!runner.Prepare(read.Payload, read.Command, read.Arguments) && isInline)
+        PreparedRequest prepared = runner.Prepare(read.Payload, read.Command, read.Arguments);
+        if (!prepared.IsQuick && isInline)
             return DeferToApplyThread(stream);
 
-        if (runner.IsWritingFunction && TryConvertToWrite(stream, read))
+        if (runner.IsWritingFunction(prepared) && TryConvertToWrite(stream, read))
             return read.State == RequestState.Resolved;
 
         // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
@@ -63,9 +63,6 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
             return false;
 
         _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
-
-        // Only the leader proposes a read as an entry in order to cache its result ("write-back").
-        _context.SkipsWriteBack = !_isLeader;
         if (IsAborted(read, loop.ClusterTime))
         {
             responder.EndReply(stream, read);
@@ -75,8 +72,9 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         // If another read follows at once, tell the meter, which can then time the two reads together.
         meter.NextCommand = read.Number < _runThrough && read.Number < stream.ConfirmedThrough
             ? stream[read.Number + 1].Command : null;
-        bool isAnswered =
-            runner.Read(loop.LastApplied.Position, loop.ClusterTime, _now, read.UsesClusterTime || runsOnce, stream);
+        // Only the leader proposes a read as an entry in order to cache its result ("write-back").
+        bool isAnswered = runner.Read(prepared, loop.LastApplied.Position, loop.ClusterTime, _now,
+            read.UsesClusterTime || runsOnce, stream, skipsWriteBack: !_isLeader);
         meter.NextCommand = null;
         if (isAnswered)
         {
@@ -89,7 +87,7 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
 
         // The reply was discarded. Either it was too long for a network thread, or the read needs a log entry first.
         return _context.Reply.IsDeferred ? DeferToApplyThread(stream)
-            : !TryWaitForEntry(stream, read, _context.NeedsWriteBack ? read.Payload.ToArray() : null);
+            : !TryWaitForEntry(stream, read, _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null);
     }
 
     /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
@@ -102,8 +100,8 @@ internal sealed class ReadRunner(IApplyLoop loop, CommandRunner runner, CommandM
         responder.BeginReply(stream);
         if (!IsAborted(read, time))
         {
-            runner.Prepare(read.Payload, read.Command, read.Arguments);
-            runner.Read(loop.LastApplied.Position, time, time, isByClusterTime: true, stream);
+            PreparedRequest prepared = runner.Prepare(read.Payload, read.Command, read.Arguments);
+            runner.Read(prepared, loop.LastApplied.Position, time, time, isByClusterTime: true, stream);
         }
 
         responder.EndReply(stream, read);

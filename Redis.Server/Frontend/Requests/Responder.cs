@@ -33,7 +33,6 @@ internal sealed class Responder
     private readonly IRequestHost _host;
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
-    private readonly Invalidations _invalidations;
     private readonly RespWriter _reply;
     private readonly ReadRunner _reads;
     private readonly RespWriter _pushesAfterReply;
@@ -45,7 +44,7 @@ internal sealed class Responder
         _host = host;
         _context = runner.Context;
         _meter = meter;
-        _invalidations = _context.Invalidations;
+        Invalidations = runner.Observers.Invalidations;
         _reply = _context.Reply;
         _reply.ErrorWritten = meter.Statistics.CountError;
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
@@ -53,6 +52,8 @@ internal sealed class Responder
         _pushesAfterReply = CreateWriter(canBeDropped: false);
         _reads = new ReadRunner(loop, runner, meter, this, host);
     }
+
+    public Invalidations Invalidations { get; }
 
     /// <summary>The client whose request is running; null for an entry of another node.</summary>
     public RequestStream? Running { get; private set; }
@@ -141,8 +142,8 @@ internal sealed class Responder
     public void EndReply(RequestStream stream, ClientRequest request)
     {
         Finish(stream, request, _reply);
-        if (_invalidations.HasPending)
-            _invalidations.FlushOwnChanges();
+        if (Invalidations.HasPending)
+            Invalidations.FlushOwnChanges();
     }
 
     /// <summary>Queues the reply to the request at the head of a stream, and frees its slot.</summary>
@@ -177,7 +178,7 @@ internal sealed class Responder
     /// the redirected request.
     /// </summary>
     public bool TryRedirect(RequestStream stream, ReadOnlyMemory<byte> payload) =>
-        _context.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
+        _context.State.Slots is { LastRefusal: { Length: > 0 } refusal } && stream.InFlight == 1
             && _host.Router?.TryRedirect(stream, refusal, payload) == true;
 
     /// <summary>
@@ -196,7 +197,7 @@ internal sealed class Responder
         // entry that set the password.
         bool mayChangeUsers = write.Command is null ? !stream.Client.IsProxied
             : write.Command.Form?.ClientCommand == AclCommands.SetUser;
-        if (!mayChangeUsers || _context.Users.LockedAt != entryTime)
+        if (!mayChangeUsers || ReplicatedUsers.Of(_context).LockedAt != entryTime)
             return false;
 
         write.MarkDeferred();
@@ -221,10 +222,10 @@ internal sealed class Responder
     public void EndBatch()
     {
         EndRequest();
-        if (_invalidations.HasPending)
+        if (Invalidations.HasPending)
         {
-            _invalidations.FlushOwnChanges();
-            _invalidations.Broadcast();
+            Invalidations.FlushOwnChanges();
+            Invalidations.Broadcast();
         }
 
         Flush();

@@ -85,7 +85,7 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
                 _reply.Raw(request.Reply.Span);
                 return true;
             case RequestState.Ready when !mayRun:
-                _reply.Raw(runner.Context.Scripts.Monitor.BusyError);
+                _reply.Raw(Scripts.Of(runner.Context).Monitor.BusyError);
                 return true;
             case RequestState.Ready when request.Kind == RequestKind.Read:
                 RunRead(request, stream.Watches);
@@ -115,9 +115,10 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         Databases databases = context.Databases;
         int database = context.Keyspace.Number;
         context.Select(envelope.Database);
-        (RespWriter reply, WatchSet? watched, long leaderClock, bool sawExpiredKey) =
-            (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey);
-        (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey) = (_reply, watches, 0, false);
+        (RespWriter reply, CurrentRequest script, long leaderClock, bool sawExpiredKey) =
+            (context.Reply, context.Request, databases.LeaderClock, databases.SawExpiredKey);
+        (context.Reply, context.Request, databases.LeaderClock, databases.SawExpiredKey) =
+            (_reply, new CurrentRequest { Watches = watches }, 0, false);
         try
         {
             request.Command!.Handler!(context, _parser.Args(frame));
@@ -125,8 +126,8 @@ internal sealed class ScriptHost(ApplyLoop<Work> loop, CommandRunner runner, Res
         finally
         {
             context.Select(database);
-            (context.Reply, context.Watches, databases.LeaderClock, databases.SawExpiredKey) =
-                (reply, watched, leaderClock, sawExpiredKey);
+            (context.Reply, context.Request, databases.LeaderClock, databases.SawExpiredKey) =
+                (reply, script, leaderClock, sawExpiredKey);
         }
     }
 }

@@ -51,11 +51,11 @@ internal sealed class SubscriptionBarrier
     private volatile bool _isAnyPending;
     private volatile bool _isTickPosted;
 
-    public SubscriptionBarrier(IServerHost host, CommandContext context, RaftSection options)
+    public SubscriptionBarrier(IServerHost host, CommandContext context, Channels channels, RaftSection options)
     {
-        (_host, _channels, _options) = (host, context.Channels, options);
-        Reporter = new SubscriberReporter(host, _channels, context.SubscriberCounts);
-        context.VersionRaised += SubmitSoon;
+        (_host, _channels, _options) = (host, channels, options);
+        Reporter = new SubscriberReporter(host, _channels, SubscriberCounts.Of(context));
+        context.State.VersionRaised += SubmitSoon;
         _channels.NodeId = () => host.Self.NodeId;
         _channels.Changed = topic =>
         {

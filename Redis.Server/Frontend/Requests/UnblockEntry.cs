@@ -76,6 +76,6 @@ internal static class UnblockEntry
             Numbers.TryParseInteger(args[1], out long term)
             && Numbers.TryParseInteger(args[2], out long index)
             && ClientCommands.ReasonOf(args, FirstClientArgument + 1) is { } reason
-            && context.Waiting.Unblock(new EntryPosition(term, index), reason));
+            && context.State.Waiting.Unblock(new EntryPosition(term, index), reason));
     }
 }

@@ -164,13 +164,12 @@ internal sealed class UserEntries(UserDirectory users)
             // The log entry has only password hashes, so the error may quote a hash. On the client's node, the observer
             // replaces that hash with the password that the client typed. The replacement is skipped inside RAFT.ONCE
             // (an idempotent request), because the reply is stored for retries and must be identical on all nodes.
-            IAclErrorObserver? observer = context.Once.IsRecording ? null : context.DenialObserver;
-            context.Reply.Error($"ERR {observer?.AsTyped(error) ?? error}");
+            context.Observers.ReplyRuleError(error);
         }
         else
         {
             users.Replicated.Set(name, after, isConfiguredLocally);
-            context.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
+            context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             context.Reply.Ok();
         }
     }
@@ -193,12 +192,12 @@ internal sealed class UserEntries(UserDirectory users)
             if (users.Replicated.Delete(name, args.Is(i + 1, Yes)))
             {
                 deleted++;
-                context.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
+                context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             }
         }
 
         if (deleted == 0)
-            context.SharedItemObserver?.OnChangeRepeated();
+            context.State.SharedItemObserver?.OnChangeRepeated();
 
         context.Reply.Integer(deleted);
     }

@@ -8,8 +8,8 @@ internal static class BackupMetrics
     public static void Register(ClientServices services, LogArchiver archiver)
     {
         MetricRegistry metrics = services.Metrics;
-        BackupTimes times = services.Context.BackupTimes;
-        RestoreState restoring = services.Context.RestoreState;
+        BackupTimes times = BackupTimes.Of(services.Context);
+        RestoreState restoring = RestoreState.Of(services.Context);
         metrics.Gauge("raft.backup.age.seconds", "Seconds since the last backup, or since startup if there was none",
             () => SinceLastBackup() ?? (Interval() is null ? null : SecondsSince(services.StartedAt)), "s");
         metrics.Gauge("raft.backup.interval.seconds", "backup-every of this node", Interval, "s");

@@ -21,7 +21,7 @@ internal sealed class BackupService : IModuleService
         _backups = new ScheduledBackups(services, services.Loggers.CreateLogger<ScheduledBackups>());
         _archiver = new LogArchiver(services, services.Loggers.CreateLogger<LogArchiver>());
         _restoreLog = new RestoreLog(
-            services.Context.RestoreState, () => services.Host.Time,
+            RestoreState.Of(services.Context), () => services.Host.Time,
             services.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(services);
         BackupMetrics.Register(services, _archiver);
@@ -46,7 +46,7 @@ internal sealed class BackupService : IModuleService
 
     private void WriteWarnings(StringBuilder text)
     {
-        if (_services.Context.RestoreState.Progress is { } restore)
+        if (RestoreState.Of(_services.Context).Progress is { } restore)
             InfoText.Fields(text, ("raft_restore_warning", restore.Warning(_services.Host.Time)));
 
         if (_archiver.Warning is { } warning)

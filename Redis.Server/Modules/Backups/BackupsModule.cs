@@ -25,10 +25,10 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
 
     public override void AddState(CommandContext context)
     {
-        context.SnapshotParts.Add(context.BackupTimes);
-        context.SnapshotParts.Add(new BackupOrigins(context));
-        context.SnapshotParts.Add(context.Archive);
-        context.TermBegan += context.Archive.OnTermBegan;
+        context.State.SnapshotParts.Add(BackupTimes.Of(context));
+        context.State.SnapshotParts.Add(new BackupOrigins(context));
+        context.State.SnapshotParts.Add(ArchiveState.Of(context));
+        context.State.TermBegan += ArchiveState.Of(context).OnTermBegan;
     }
 
     public override IModuleService Attach(ClientServices services) => new BackupService(services);

@@ -49,13 +49,13 @@ internal sealed class RestoreAdmission(ClientServices services)
 
     private byte[]? Check(CommandArgs args)
     {
-        IncomingCopy? copy = services.Context.Replacement.Copy;
+        IncomingCopy? copy = DataReplacement.Of(services.Context).Copy;
         if (args.Count == 3 && args.Is(1, "end"u8) && copy is not null)
         {
             if (copy.HasEnded)
                 return CheckMemory(copy, 0);
 
-            long received = services.Context.RestoreState.Progress?.Received ?? 0;
+            long received = RestoreState.Of(services.Context).Progress?.Received ?? 0;
             return CheckMemory(copy, MaxExpansion * Math.Max(received, Volatile.Read(ref _admittedBytes))) is null
                 ? null : "-TRYAGAIN the backup is not loaded yet: wait for it with RAFT.RESTORE CHECK\r\n"u8.ToArray();
         }

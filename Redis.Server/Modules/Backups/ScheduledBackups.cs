@@ -26,7 +26,7 @@ internal sealed partial class ScheduledBackups(ClientServices services, ILogger 
     private TimeSpan Interval => Options.Backups.Interval;
 
     private bool IsDue => Interval > TimeSpan.Zero && services.Host.Admission.State == NodeState.Up
-        && services.Host.Time - services.Context.BackupTimes.LastAt >= Interval.TotalMilliseconds;
+        && services.Host.Time - BackupTimes.Of(services.Context).LastAt >= Interval.TotalMilliseconds;
 
     /// <summary>Starts the schedule now, or later when backup-every is set.</summary>
     public void Start()

@@ -212,7 +212,7 @@ internal static class DebugCommands
         {
             reply.Error("ERR Background save already in progress"u8);
         }
-        else if (services.Context.Replacement.Copy is not null)
+        else if (DataReplacement.Of(services.Context).Copy is not null)
         {
             reply.Error("ERR the cluster is copying the data of a Redis"u8);
         }

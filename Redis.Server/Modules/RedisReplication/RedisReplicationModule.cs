@@ -23,12 +23,13 @@ internal sealed class RedisReplicationModule : ServerModule
     /// </summary>
     public override void AddState(CommandContext context)
     {
-        context.EntryKinds[EntryPayload.Source] = new EntryKind(context.SourceState.Apply, context.SourceState.IsQuick);
-        context.EntryKinds[EntryPayload.Feed] = new EntryKind(context.ReplicaFeed.Apply);
-        context.VersionRaised += context.ReplicaFeed.OnVersionRaised;
-        context.Replacement.Replaced += context.ReplicaFeed.ForceFullResync;
-        context.SnapshotParts.Add(context.SourceState);
-        context.SnapshotParts.Add(context.ReplicaFeed);
+        context.State.EntryKinds[EntryPayload.Source] =
+            new EntryKind(SourceState.Of(context).Apply, SourceState.Of(context).IsQuick);
+        context.State.EntryKinds[EntryPayload.Feed] = new EntryKind(ReplicaFeed.Of(context).Apply);
+        context.State.VersionRaised += ReplicaFeed.Of(context).OnVersionRaised;
+        DataReplacement.Of(context).Replaced += ReplicaFeed.Of(context).ForceFullResync;
+        context.State.SnapshotParts.Add(SourceState.Of(context));
+        context.State.SnapshotParts.Add(ReplicaFeed.Of(context));
     }
 
     public override IModuleService Attach(ClientServices services) => new ReplicationService(services);

@@ -1,8 +1,8 @@
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Extension properties for the objects that the Redis replication module attaches to a node's options, replicated
-/// state, services and client sessions. Each object is created on first use.
+/// Extension properties for the objects that the Redis replication module attaches to a node's options, services
+/// and client sessions. Each object is created on first use.
 /// </summary>
 internal static class ReplicationParts
 {
@@ -10,15 +10,6 @@ internal static class ReplicationParts
     {
         public ReplicationOptions Replication =>
             options.Parts.Get(static ownerOptions => new ReplicationOptions(ownerOptions.Table));
-    }
-
-    extension(CommandContext context)
-    {
-        /// <summary>The cluster's state as a replica of an upstream Redis.</summary>
-        public SourceState SourceState => context.Parts.Get(static ownerContext => new SourceState(ownerContext));
-
-        /// <summary>The replication stream for external Redis replicas.</summary>
-        public ReplicaFeed ReplicaFeed => context.Parts.Get(static ownerContext => new ReplicaFeed(ownerContext));
     }
 
     extension(ClientServices services)

@@ -19,7 +19,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     {
         ServerOptions options = services.Options;
         _consensus = services.Host.Consensus;
-        _state = services.Context.SourceState;
+        _state = SourceState.Of(services.Context);
         _replicas = services.Replicas;
         _connector = new SourceConnector(services.Host, services.Context, options,
             (address, cancellation) =>

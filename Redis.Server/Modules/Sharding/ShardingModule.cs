@@ -25,16 +25,16 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
 
     public override void AddState(CommandContext context)
     {
-        ShardState shards = context.Shards;
-        context.EntryKinds[EntryPayload.Shards] = new EntryKind(shards.Apply);
-        context.TermBegan += shards.BeginTerm;
-        context.SnapshotParts.Add(shards);
-        context.SnapshotParts.Add(shards.Coordination);
-        context.SnapshotParts.Add(shards.SharedItems);
-        context.SnapshotParts.Add(shards.Messages);
+        ShardState shards = ShardState.Of(context);
+        context.State.EntryKinds[EntryPayload.Shards] = new EntryKind(shards.Apply);
+        context.State.TermBegan += shards.BeginTerm;
+        context.State.SnapshotParts.Add(shards);
+        context.State.SnapshotParts.Add(shards.Coordination);
+        context.State.SnapshotParts.Add(shards.SharedItems);
+        context.State.SnapshotParts.Add(shards.Messages);
     }
 
-    public override ITopology? TopologyOf(CommandContext context) => context.Shards.Table;
+    public override ITopology? TopologyOf(CommandContext context) => ShardState.Of(context).Table;
 
     public override IModuleService Attach(ClientServices services)
     {
@@ -51,11 +51,6 @@ internal static class ShardingParts
     extension(ServerOptions options)
     {
         public ShardingOptions Sharding => options.Parts.Get(static own => new ShardingOptions(own.Table));
-    }
-
-    extension(CommandContext context)
-    {
-        public ShardState Shards => context.Parts.Get(static own => new ShardState(own));
     }
 
     extension(ClientServices services)

@@ -18,7 +18,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _services = services;
         IServerHost host = services.Host;
         ILogger logger = services.Loggers.CreateRaftLogger<ShardingService>();
-        State = services.Context.Shards;
+        State = ShardState.Of(services.Context);
         Proposals = new ShardProposals(host.Consensus, host.Self, State);
         Clocks = new GroupClocks(() => host.NextEntryTime, services.Options.Raft, services.Logger);
         Migration = new KeyMigration(host.ApplyLoop, host.NodeClient, Proposals, State, services.Databases[0], Clocks,
@@ -29,7 +29,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         Metadata = new MetadataService(services, logger);
         _redirections = new Redirections(_proxy, State, services.Context.Table, services.Options.Raft, host.ApplyLoop,
             () => host.Consensus.LeaderAddress);
-        _replies = new RelayedReplies(services.Context);
+        _replies = new RelayedReplies(services.Context, services.Invalidations);
     }
 
     public ShardState State { get; }

@@ -42,7 +42,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         Version = 2;
         // A script that runs as a read is allowed to fail if this node runs out of memory. A script in a log entry must
         // not fail for that reason, because replicas would diverge.
-        _frame.CanBeDropped = _reply.CanBeDropped = !context.IsApplying;
+        _frame.CanBeDropped = _reply.CanBeDropped = !context.Step.IsApplying;
     }
 
     public void Dispose()
@@ -60,7 +60,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         _reply.Clear();
         if (ValidateCall(args, out Command? command) is { } refusal)
         {
-            context.CallMeter?.OnRejected(command, Encoding.Latin1.GetBytes(refusal));
+            context.Observers.OnCallRejected(command, Encoding.Latin1.GetBytes(refusal));
             lua.Top = 0;
             if (raises)
                 lua.PushPointer(machine.ErrorSentinel);
@@ -92,8 +92,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         _reply.UsesRedis70Format = context.Version < GroupVersion.Streams;
         _reply.UsesShortestDigits = context.Version < GroupVersion.Redis88;
         context.Reply = _reply;
-        context.RepliesToScript = true;
-        long started = context.CallMeter?.Now ?? 0;
+        context.Request = context.Request with { RepliesToScript = true };
+        context.Observers.OnCalling(isInScript: true);
         try
         {
             if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= command.LeaderReplySince)
@@ -103,17 +103,17 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             else if (KeylessCommands.Has(command))
                 KeylessCommands.Run(command, args, context);
             else
-                RunNodeLocal(context.Scripts.NodeLocalHandlers(command)!, args);
+                RunNodeLocal(Scripts.Of(context).NodeLocalHandlers(command)!, args);
         }
         finally
         {
             context.Reply = outer;
-            context.RepliesToScript = false;
+            context.Request = context.Request with { RepliesToScript = false };
         }
 
         try
         {
-            NotifyObservers(command, args, started);
+            context.Observers.OnCalled(command, args, _reply.Written, isInScript: true);
         }
         catch (Exception exception)
         {
@@ -147,22 +147,10 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
     private void WriteLeaderReply(RespWriter localReply)
     {
-        if (context.Scripts.Monitor.GetAgreedReply(localReply.Written.ToArray()) is { } agreed)
+        if (Scripts.Of(context).Monitor.GetAgreedReply(localReply.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
             _reply.Error("ERR this node gets a snapshot instead"u8); // the script is abandoned
-    }
-
-    /// <summary>
-    /// Reports a completed call to this node's observers: key tracking, MONITOR and command statistics.
-    /// </summary>
-    private void NotifyObservers(Command command, CommandArgs args, long started)
-    {
-        if (command.Has(CommandFlags.ReadOnly) && !context.WillRunAgain)
-            context.ScriptReads?.Invoke(command, args);
-
-        context.CallObserver?.OnCalled(command, args, context.Keyspace.Number);
-        context.CallMeter?.OnExecuted(command, args, started, _reply.Written);
     }
 
     /// <summary>Looks up the command. Returns the error if the script may not call it, or null if it may.</summary>
@@ -179,25 +167,25 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             && (context.Version >= command.InScriptsSince || context.Options.ScriptsMayBlock);
         if (!isForScripts || (command.Handler == null && !KeylessCommands.Has(command) && !IsNodeLocal(command)))
             return "ERR This Redis command is not allowed from script";
-        if (context.Caller?.CheckScriptCall(command, args, context.DenialObserver) is { } forbidden)
+        if (context.Request.Caller?.CheckScriptCall(command, args) is { } forbidden)
             return $"ERR {forbidden}";
-        if (context.Slots?.RefusalInScript(command, args) is { } slotError)
+        if (context.State.Slots?.RefusalInScript(command, args) is { } slotError)
             return slotError;
         if (Run.IsReadOnly && command.MayWrite)
             return "ERR Write commands are not allowed from read-only scripts.";
-        if (context.Forbids(command))
+        if (context.State.Forbids(command))
             return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
         if (Run.IsOverMaxMemory && command.DeniesOom(context.Version) && !Run.HasWritten)
             return "OOM command not allowed when used memory > 'maxmemory'.";
         if (command.MayWrite)
-            context.Once.OnScriptWrite();
+            context.State.Once.OnScriptWrite();
         if (command.IsWrite)
             Run = Run with { HasWritten = true };
         return null;
     }
 
     private bool IsNodeLocal(Command command) =>
-        context.Version >= GroupVersion.ScriptNodeQueries && context.Scripts.NodeLocalHandlers(command) is not null;
+        context.Version >= GroupVersion.ScriptNodeQueries && Scripts.Of(context).NodeLocalHandlers(command) is not null;
 
     /// <summary>Encodes the Lua arguments as a RESP request, as if a client had sent it.</summary>
     private bool TryReadArguments(LuaThread lua, out string problem)
@@ -339,7 +327,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         if (context.Version >= GroupVersion.PermissionQueryArity && !command.Accepts(args.Count))
             return Fail(lua, "Wrong number of args for redis.acl_check_cmd()");
         // This is only a query, so a denial is not recorded in ACL LOG.
-        lua.Push(context.Caller?.CanRun(command, args) != false);
+        lua.Push(context.Request.Caller?.CanRun(command, args) != false);
         return 1;
     }
 }

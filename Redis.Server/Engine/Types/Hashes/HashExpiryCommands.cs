@@ -58,10 +58,10 @@ internal static class HashExpiryCommands
     private static void HPExpireAt(CommandContext context, CommandArgs args) => Expire(context, args, 0, 1);
 
     private static void HTtl(CommandContext context, CommandArgs args) =>
-        ReplyTimes(context, args, context.LeaderClockNow, 1000);
+        ReplyTimes(context, args, context.Step.LeaderClockNow, 1000);
 
     private static void HPTtl(CommandContext context, CommandArgs args) =>
-        ReplyTimes(context, args, context.LeaderClockNow, 1);
+        ReplyTimes(context, args, context.Step.LeaderClockNow, 1);
 
     private static void HExpireTime(CommandContext context, CommandArgs args) => ReplyTimes(context, args, 0, 1000);
 

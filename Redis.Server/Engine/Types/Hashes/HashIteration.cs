@@ -13,7 +13,7 @@ internal static class HashIteration
             if (found == null)
                 context.Reply.Null();
             else
-                context.Reply.BulkString(RandomField(context, found, context.Random, ref firstLive).Name);
+                context.Reply.BulkString(RandomField(context, found, context.Step.Random, ref firstLive).Name);
             return;
         }
         if (!TryParseCount(context, args, "withvalues"u8, out long count, out bool hasValues)
@@ -83,7 +83,7 @@ internal static class HashIteration
     private static void ReplyWithRepeats(CommandContext context, HashValue hash, long count, bool hasValues)
     {
         ReplyHeader(context.Reply, count, hasValues);
-        DeterministicRandom random = context.RandomForReply;
+        DeterministicRandom random = context.Step.RandomForReply;
         for (int firstLive = 0; count > 0 && !context.Reply.IsMuted; count--)
             ReplyField(context.Reply, RandomField(context, hash, random, ref firstLive), hasValues);
     }
@@ -110,7 +110,7 @@ internal static class HashIteration
             ReplySkippingExpired(context, hash, (int)count, hasValues);
             return;
         }
-        IReadOnlySet<int> picked = Sample.Distinct(context.Random, (int)count, liveCount);
+        IReadOnlySet<int> picked = Sample.Distinct(context.Step.Random, (int)count, liveCount);
         if (drawsByIndex && liveCount == hash.Count)
         {
             foreach (int index in picked)
@@ -134,7 +134,7 @@ internal static class HashIteration
         HashSet<int> picked = new(count);
         while (picked.Count < count)
         {
-            int index = context.Random.Next(hash.Count);
+            int index = context.Step.Random.Next(hash.Count);
             HashField field = hash.FieldAt(index);
             if (!hash.IsExpired(field.Name.Text, context.ExpiryCutoff) && picked.Add(index))
                 ReplyField(context.Reply, field, hasValues);

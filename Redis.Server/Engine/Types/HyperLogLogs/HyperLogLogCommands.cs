@@ -93,8 +93,8 @@ internal static class HyperLogLogCommands
 
             // A read must not store the estimate. So if this PFCOUNT runs as a read on the leader, ask for it to be
             // proposed as a log entry. The estimate is stored when that entry is applied.
-            context.NeedsWriteBack = context.MayWriteBack;
-            if (context.IsApplying)
+            context.Request = context.Request with { NeedsWriteBack = context.Step.MayWriteBack };
+            if (context.Step.IsApplying)
                 StoreEstimate(context, args[1], cardinality);
         }
 

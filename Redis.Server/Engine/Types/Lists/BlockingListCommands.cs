@@ -54,11 +54,11 @@ internal static class BlockingListCommands
 
         for (int i = pop.FirstKey; i < pop.FirstKey + pop.KeyCount; i++)
         {
-            if (context.Waiting.MayTake(args[i]) && ListPops.TryPopWithKey(context, args[i], pop.End, pop.Count))
+            if (context.State.Waiting.MayTake(args[i]) && ListPops.TryPopWithKey(context, args[i], pop.End, pop.Count))
                 return;
         }
 
-        if (!context.Waiting.TryWait(args, pop.FirstKey, pop.KeyCount, RedisType.List, deadline))
+        if (!context.State.Waiting.TryWait(args, pop.FirstKey, pop.KeyCount, RedisType.List, deadline))
             context.Reply.NullArray();
     }
 
@@ -68,11 +68,11 @@ internal static class BlockingListCommands
             return;
         for (int i = 1; i < args.Count - 1; i++)
         {
-            if (context.Waiting.MayTake(args[i]) && ListPops.TryPopPair(context, args[i], end))
+            if (context.State.Waiting.MayTake(args[i]) && ListPops.TryPopPair(context, args[i], end))
                 return;
         }
 
-        if (!context.Waiting.TryWait(args, 1, args.Count - 2, RedisType.List, deadline))
+        if (!context.State.Waiting.TryWait(args, 1, args.Count - 2, RedisType.List, deadline))
             context.Reply.NullArray();
     }
 
@@ -84,7 +84,7 @@ internal static class BlockingListCommands
             return;
         }
 
-        if (!context.Waiting.TryWait(args, 1, 1, RedisType.List, deadline, writesSecondKey: true))
+        if (!context.State.Waiting.TryWait(args, 1, 1, RedisType.List, deadline, writesSecondKey: true))
             context.Reply.Null();
     }
 }

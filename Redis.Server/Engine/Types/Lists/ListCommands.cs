@@ -157,7 +157,7 @@ internal static class ListCommands
         // long.MinValue cannot be negated, so it is rejected. It is still accepted if the command was replicated from
         // an upstream Redis. It is also accepted while the Raft group has members of an older release, because those
         // members accept this count.
-        if (maxCount == long.MinValue && context.Version >= GroupVersion.LremMinCount && !context.IsFromSource)
+        if (maxCount == long.MinValue && context.Version >= GroupVersion.LremMinCount && !context.Request.IsFromSource)
         {
             context.Reply.Error(Errors.NotNegatable);
             return;

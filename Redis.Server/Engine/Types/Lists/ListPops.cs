@@ -124,7 +124,7 @@ internal static class ListPops
     /// <summary>Pops and replies with one element of a list that is not empty.</summary>
     public static void PopOne(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ListEnd end)
     {
-        context.Waiting.Reserving?.Taken.Add(TakenElements.OfList(context.Keyspace, key, list, end, count: 1));
+        context.State.Waiting.Reserving?.Taken.Add(TakenElements.OfList(context.Keyspace, key, list, end, count: 1));
         QuickListCursor cursor = list.At(end);
         context.Reply.BulkString(cursor.Element);
         list.Remove(cursor);
@@ -136,7 +136,7 @@ internal static class ListPops
         long maxCount)
     {
         int count = (int)Math.Min(maxCount, list.Count);
-        context.Waiting.Reserving?.Taken.Add(TakenElements.OfList(context.Keyspace, key, list, end, count));
+        context.State.Waiting.Reserving?.Taken.Add(TakenElements.OfList(context.Keyspace, key, list, end, count));
         ListReplies.Range(context.Reply, list.At(end), count, end);
         list.RemoveRange(end == ListEnd.Head ? 0 : list.Count - count, count);
         OnElementsRemoved(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);

@@ -47,7 +47,7 @@ internal static class SetRandom
         else if (set == null)
             context.Reply.Null();
         else
-            context.Reply.BulkString(set[context.Random.Next(set.Count)]);
+            context.Reply.BulkString(set[context.Step.Random.Next(set.Count)]);
     }
 
     private static bool TryParseCount(CommandContext context, ReadOnlySpan<byte> argument, out long count)
@@ -63,7 +63,7 @@ internal static class SetRandom
 
     private static void PopOne(CommandContext context, ReadOnlySpan<byte> key, SetValue set)
     {
-        int index = context.Random.Next(set.Count);
+        int index = context.Step.Random.Next(set.Count);
         Pop(context, set, index);
         SetCommands.OnMembersRemoved(context, key, set, "spop"u8);
     }
@@ -92,7 +92,7 @@ internal static class SetRandom
 
         for (; count > 0; count--)
         {
-            int index = context.Random.Next(set.Count);
+            int index = context.Step.Random.Next(set.Count);
             Pop(context, set, index);
         }
         SetCommands.OnMembersRemoved(context, key, set, "spop"u8);
@@ -101,7 +101,7 @@ internal static class SetRandom
     private static void Pop(CommandContext context, SetValue set, int index)
     {
         context.Reply.BulkString(set[index]);
-        context.Effects?.OnMemberPopped(set[index]);
+        context.Step.Effects?.OnMemberPopped(set[index]);
         set.RemoveAt(index);
     }
 
@@ -111,7 +111,7 @@ internal static class SetRandom
         bool[] stays = new bool[set.Count];
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         SetValue? rest = null;
-        foreach (int index in Sample.Distinct(context.Random, remaining, set.Count))
+        foreach (int index in Sample.Distinct(context.Step.Random, remaining, set.Count))
         {
             stays[index] = true;
             rest ??= SetValue.CreateFor(set[index].AsText(scratch), context.Options);
@@ -123,7 +123,7 @@ internal static class SetRandom
             if (stays[index])
                 continue;
             context.Reply.BulkString(set[index]);
-            context.Effects?.OnMemberPopped(set[index]);
+            context.Step.Effects?.OnMemberPopped(set[index]);
         }
 
         context.Keyspace.FindForWrite(key, out int entry);
@@ -144,7 +144,7 @@ internal static class SetRandom
 
             // A negative count allows repeats. Nodes that discard the reply (IsMuted) skip the loop below. The loop
             // therefore draws from RandomForReply, so that the replicated generator stays in step on all nodes.
-            DeterministicRandom random = context.RandomForReply;
+            DeterministicRandom random = context.Step.RandomForReply;
             for (; count < 0 && !context.Reply.IsMuted; count++)
                 context.Reply.BulkString(set[random.Next(set.Count)]);
             return;
@@ -157,7 +157,7 @@ internal static class SetRandom
             return;
         }
         context.Reply.ArrayHeader((int)count);
-        foreach (int index in Sample.Distinct(context.Random, (int)count, set.Count))
+        foreach (int index in Sample.Distinct(context.Step.Random, (int)count, set.Count))
             context.Reply.BulkString(set[index]);
     }
 }

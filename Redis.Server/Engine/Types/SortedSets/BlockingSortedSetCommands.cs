@@ -35,12 +35,15 @@ internal static class BlockingSortedSetCommands
 
         for (int i = pop.FirstKey; i < pop.FirstKey + pop.KeyCount; i++)
         {
-            if (context.Waiting.MayTake(args[i]) && SortedSetPops.TryPopWithKey(context, args[i], pop.IsMax, pop.Count))
+            if (context.State.Waiting.MayTake(args[i])
+                && SortedSetPops.TryPopWithKey(context, args[i], pop.IsMax, pop.Count))
+            {
                 return;
+            }
         }
 
         // All sets are empty, so block. Inside MULTI or a script that is not possible; reply as on a timeout.
-        if (!context.Waiting.TryWait(args, pop.FirstKey, pop.KeyCount, RedisType.SortedSet, deadline))
+        if (!context.State.Waiting.TryWait(args, pop.FirstKey, pop.KeyCount, RedisType.SortedSet, deadline))
             context.Reply.NullArray();
     }
 
@@ -50,11 +53,11 @@ internal static class BlockingSortedSetCommands
             return;
         for (int i = 1; i < args.Count - 1; i++)
         {
-            if (context.Waiting.MayTake(args[i]) && SortedSetPops.TryPopOneWithKey(context, args[i], isMax))
+            if (context.State.Waiting.MayTake(args[i]) && SortedSetPops.TryPopOneWithKey(context, args[i], isMax))
                 return;
         }
 
-        if (!context.Waiting.TryWait(args, 1, args.Count - 2, RedisType.SortedSet, deadline))
+        if (!context.State.Waiting.TryWait(args, 1, args.Count - 2, RedisType.SortedSet, deadline))
             context.Reply.NullArray();
     }
 }

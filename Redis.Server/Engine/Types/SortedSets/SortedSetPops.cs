@@ -117,7 +117,7 @@ internal static class SortedSetPops
         int count, bool isNested)
     {
         RankRange range = new(isMax ? set.Count - count : 0, count);
-        context.Waiting.Reserving?.Taken.Add(
+        context.State.Waiting.Reserving?.Taken.Add(
             TakenElements.OfSortedSet(context.Keyspace, key, set.Seek(range.First), count));
         SortedSetCursor cursor = set.Seek(isMax ? range.Last : range.First);
         for (int left = count; left > 0; left--)

@@ -12,7 +12,7 @@ internal static class SortedSetRandom
             if (found == null)
                 context.Reply.Null();
             else
-                context.Reply.BulkString(found.Seek(context.Random.Next(found.Count)).Member);
+                context.Reply.BulkString(found.Seek(context.Step.Random.Next(found.Count)).Member);
             return;
         }
         if (!HashIteration.TryParseCount(context, args, "withscores"u8, out long count, out bool hasScores)
@@ -36,7 +36,7 @@ internal static class SortedSetRandom
         SortedSetReplies.Header(context.Reply, count, hasScores);
         // Most nodes mute the reply and skip this loop. RandomForReply keeps the replicated random generator in the
         // same state on all nodes regardless.
-        DeterministicRandom random = context.RandomForReply;
+        DeterministicRandom random = context.Step.RandomForReply;
         for (; count > 0 && !context.Reply.IsMuted; count--)
         {
             SortedSetCursor cursor = set.Seek(random.Next(set.Count));
@@ -47,7 +47,7 @@ internal static class SortedSetRandom
     private static void ReplyDistinct(CommandContext context, SortedSetValue set, int count, bool hasScores)
     {
         SortedSetReplies.Header(context.Reply, count, hasScores);
-        foreach (int rank in Sample.Distinct(context.Random, count, set.Count))
+        foreach (int rank in Sample.Distinct(context.Step.Random, count, set.Count))
         {
             SortedSetCursor cursor = set.Seek(rank);
             SortedSetReplies.Entry(context.Reply, cursor.Member, cursor.Score, hasScores);

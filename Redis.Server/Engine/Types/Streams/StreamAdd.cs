@@ -47,7 +47,7 @@ internal static class StreamAdd
             return;
 
         // Only an upstream Redis that this cluster replicates from may combine IDMP with an explicit id.
-        if (addition.Producer.IsSpecified && addition.Given != Given.Nothing && !context.IsFromSource)
+        if (addition.Producer.IsSpecified && addition.Given != Given.Nothing && !context.Request.IsFromSource)
         {
             context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"u8);
             return;
@@ -138,7 +138,7 @@ internal static class StreamAdd
             context.Reply.StreamId(earlier);
         }
 
-        return exists || context.IsFromSource;
+        return exists || context.Request.IsFromSource;
     }
 
     private static bool TryId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, out Given given)

@@ -73,7 +73,7 @@ internal static class StreamDeleteCommands
     {
         if (!group.Acknowledge(id))
             return false;
-        context.Effects?.OnPendingEntryDropped(key, group, id);
+        context.Step.Effects?.OnPendingEntryDropped(key, group, id);
         return true;
     }
 

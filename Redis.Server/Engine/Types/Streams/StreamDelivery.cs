@@ -2,7 +2,7 @@ namespace Redis.Server.Engine;
 
 /// <summary>
 /// Delivers the entries of one stream to a consumer of a group (XREADGROUP). Each change is also reported to
-/// <c>context.Effects</c>, which records it for Redis replicas and slot migration.
+/// <c>context.Step.Effects</c>, which records it for Redis replicas and slot migration.
 /// </summary>
 internal static class StreamDelivery
 {
@@ -33,7 +33,7 @@ internal static class StreamDelivery
             return true;
         }
 
-        if (read.IsNoAck && context.Waiting.Reserving is { } reservation)
+        if (read.IsNoAck && context.State.Waiting.Reserving is { } reservation)
             reservation.Taken.Add(TakenElements.OfGroup(key, stream, group, consumer, read.MaxCount - count));
 
         do
@@ -42,7 +42,7 @@ internal static class StreamDelivery
             if (!read.IsNoAck)
             {
                 group.SetPending(cursor.Id, consumer, context.Now, deliveryCount: 1);
-                context.Effects?.OnDelivered(key, group, cursor.Id);
+                context.Step.Effects?.OnDelivered(key, group, cursor.Id);
             }
 
             if (read.Claims)
@@ -55,7 +55,7 @@ internal static class StreamDelivery
         while (count < read.MaxCount && cursor.MoveNext());
         if (!read.IsNoAck || claimed.Count > 0)
             consumer.ActiveTime = context.Now;
-        context.Effects?.OnGroupAdvanced(key, group);
+        context.Step.Effects?.OnGroupAdvanced(key, group);
         context.Reply.EndDeferred(headerOffset, '*', count);
         return true;
     }
@@ -89,7 +89,7 @@ internal static class StreamDelivery
     {
         group.TryFindPending(id, out PendingEntry before);
         group.SetPending(id, consumer, context.Now, before.NextCount(context.Version));
-        context.Effects?.OnDelivered(key, group, id);
+        context.Step.Effects?.OnDelivered(key, group, id);
         StreamCursor entry = stream.Range(id, id);
         entry.MoveNext();
         ReplyDelivered(context.Reply, ref entry, Math.Max(0, context.Now - before.DeliveryTime), before.DeliveryCount);
@@ -114,7 +114,7 @@ internal static class StreamDelivery
         if (consumer is null)
         {
             consumer = group.AddConsumer(name, context.Now)!;
-            context.Effects?.OnConsumerCreated(key, group, name);
+            context.Step.Effects?.OnConsumerCreated(key, group, name);
             context.Keyspace.Notify(EventClass.Stream, "xgroup-createconsumer"u8, key);
         }
 
@@ -144,7 +144,7 @@ internal static class StreamDelivery
                 if (entry.MoveNext())
                 {
                     group.SetPending(pending.Id, consumer, context.Now, pending.NextCount(context.Version));
-                    context.Effects?.OnDelivered(key, group, pending.Id);
+                    context.Step.Effects?.OnDelivered(key, group, pending.Id);
                     reply.Entry(ref entry);
                     continue;
                 }

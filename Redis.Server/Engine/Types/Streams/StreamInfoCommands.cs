@@ -37,9 +37,9 @@ internal static class StreamInfoCommands
             context.Reply.MapHeader(4);
             context.Reply.Text("name"u8, consumer.Name);
             context.Reply.Number("pending"u8, consumer.PendingCount);
-            context.Reply.Number("idle"u8, Math.Max(context.LeaderClockNow - consumer.SeenTime, 0));
+            context.Reply.Number("idle"u8, Math.Max(context.Step.LeaderClockNow - consumer.SeenTime, 0));
             context.Reply.Number("inactive"u8,
-                consumer.ActiveTime == -1 ? -1 : Math.Max(context.LeaderClockNow - consumer.ActiveTime, 0));
+                consumer.ActiveTime == -1 ? -1 : Math.Max(context.Step.LeaderClockNow - consumer.ActiveTime, 0));
         }
     }
 
@@ -86,7 +86,8 @@ internal static class StreamInfoCommands
         reply.Number("entries-added"u8, stream.EntriesAdded);
         reply.Id("recorded-first-entry-id"u8, stream.FirstId);
         if (includesNewFields)
-            WriteProducers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()), context.LeaderClockNow);
+            WriteProducers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()),
+                context.Step.LeaderClockNow);
         if (isFull)
         {
             // COUNT 0 means all, and a negative COUNT means the default.

@@ -92,14 +92,14 @@ internal static class StreamPendingCommands
         while (count < maxCount && at.MoveNext())
         {
             PendingEntry entry = at.Current;
-            if (!entry.IsIdle(context.LeaderClockNow, idle))
+            if (!entry.IsIdle(context.Step.LeaderClockNow, idle))
                 continue;
             context.Reply.ArrayHeader(4);
             context.Reply.StreamId(entry.Id);
             context.Reply.BulkString(entry.ConsumerName);
             context.Reply.Integer(
                 // The idle time; -1 for an entry that was released (XNACK) and so has no consumer.
-                entry.Consumer is null ? -1 : Math.Max(context.LeaderClockNow - entry.DeliveryTime, 0));
+                entry.Consumer is null ? -1 : Math.Max(context.Step.LeaderClockNow - entry.DeliveryTime, 0));
             context.Reply.Integer(entry.DeliveryCount);
             count++;
         }
@@ -122,7 +122,7 @@ internal static class StreamPendingCommands
         if (claim.LastId > group.LastDeliveredId)
         {
             group.LastDeliveredId = claim.LastId;
-            context.Effects?.OnGroupAdvanced(args[1], group);
+            context.Step.Effects?.OnGroupAdvanced(args[1], group);
         }
 
         StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, args[1], group, args[3]);
@@ -135,13 +135,13 @@ internal static class StreamPendingCommands
             if (!entry.MoveNext())
             {
                 group.Acknowledge(id); // the entry was deleted, so drop it from the pending list
-                context.Effects?.OnPendingEntryDropped(args[1], group, id);
+                context.Step.Effects?.OnPendingEntryDropped(args[1], group, id);
                 continue;
             }
 
             if (!claim.TryClaim(context, group, consumer, id))
                 continue;
-            context.Effects?.OnDelivered(args[1], group, id);
+            context.Step.Effects?.OnDelivered(args[1], group, id);
             claim.Reply(context.Reply, ref entry);
             count++;
         }
@@ -181,12 +181,12 @@ internal static class StreamPendingCommands
                 if (!claim.TryClaim(context, group, consumer, id))
                     continue;
                 claimed.Add(id);
-                context.Effects?.OnDelivered(args[1], group, id);
+                context.Step.Effects?.OnDelivered(args[1], group, id);
                 continue;
             }
 
             group.Acknowledge(id);
-            context.Effects?.OnPendingEntryDropped(args[1], group, id);
+            context.Step.Effects?.OnPendingEntryDropped(args[1], group, id);
             deleted.Add(id);
             cursor = group.Pending(id, StreamId.Max); // the pending list has changed, so seek again
         }

@@ -178,7 +178,7 @@ internal static class StreamReadCommands
         ReadOnlySpan<StreamId> after)
     {
         if (!read.Blocks
-            || !context.Waiting.TryWait(args, read.FirstKey, read.KeyCount, RedisType.Stream, read.Deadline,
+            || !context.State.Waiting.TryWait(args, read.FirstKey, read.KeyCount, RedisType.Stream, read.Deadline,
                 frame: read.BuildBlockingFrame(args, after)))
         {
             context.Reply.NullArray();

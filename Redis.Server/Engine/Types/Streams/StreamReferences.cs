@@ -15,7 +15,7 @@ internal enum StreamReferences
 
 /// <summary>
 /// Deletes stream entries according to a <see cref="StreamReferences"/> policy. It reports the changes to
-/// <c>context.Effects</c>, which propagates them to Redis replicas if there are any.
+/// <c>context.Step.Effects</c>, which propagates them to Redis replicas if there are any.
 /// </summary>
 internal static class StreamDeletion
 {
@@ -40,7 +40,7 @@ internal static class StreamDeletion
             if (rule.References == StreamReferences.Delete)
                 RemovePendingReferences(context, key, stream, id);
             else
-                context.Effects?.OnStreamEntryDeleted(id);
+                context.Step.Effects?.OnStreamEntryDeleted(id);
         }
 
         return count;
@@ -57,7 +57,7 @@ internal static class StreamDeletion
             RemovePendingReferences(context, key, stream, id);
         isDeleted = stream.Delete(id);
         if (isDeleted)
-            context.Effects?.OnStreamEntryDeleted(id);
+            context.Step.Effects?.OnStreamEntryDeleted(id);
         return true;
     }
 
@@ -67,7 +67,7 @@ internal static class StreamDeletion
         foreach (StreamGroup group in stream.Groups)
         {
             if (group.Acknowledge(id))
-                context.Effects?.OnPendingEntryDropped(key, group, id);
+                context.Step.Effects?.OnPendingEntryDropped(key, group, id);
         }
     }
 }

@@ -44,7 +44,7 @@ internal static class StreamReleaseCommand
             bool isPending = group.TryFindPending(id, out PendingEntry pending);
             if (!isPending && !(options.AddsPending && stream.Contains(id)))
                 continue;
-            context.Effects?.OnReleased(args[1], group, id, pending.ConsumerName, options.CountAfter(pending));
+            context.Step.Effects?.OnReleased(args[1], group, id, pending.ConsumerName, options.CountAfter(pending));
             group.ReleaseEntry(id, options.CountAfter(pending));
             released++;
         }

@@ -61,7 +61,7 @@ internal struct StreamTrimArguments
         // An upstream Redis master (the "source" that this cluster replicates from) rewrites an approximate trim as an
         // exact one ("="), but leaves LIMIT in the command. The rewritten threshold already reflects that limit, so
         // LIMIT is accepted and ignored.
-        bool ignoresLimit = context.IsFromSource && !_isApproximate;
+        bool ignoresLimit = context.Request.IsFromSource && !_isApproximate;
         if (_hasLimit && !_isApproximate && !ignoresLimit)
         {
             context.Reply.Error("ERR syntax error, LIMIT cannot be used without the special ~ option"u8);

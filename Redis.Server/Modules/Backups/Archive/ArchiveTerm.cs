@@ -91,9 +91,9 @@ internal sealed class ArchiveTerm : IDisposable
 
     private IConsensus Consensus => _services.Host.Consensus;
 
-    private ArchiveCheckpoint Checkpoint => _services.Context.Archive.Current;
+    private ArchiveCheckpoint Checkpoint => ArchiveState.Of(_services.Context).Current;
 
-    private BackupTimes Backups => _services.Context.BackupTimes;
+    private BackupTimes Backups => BackupTimes.Of(_services.Context);
 
     private TimeSpan Interval => _services.Options.Backups.ArchiveEvery;
 

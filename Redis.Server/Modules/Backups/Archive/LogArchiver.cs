@@ -39,7 +39,7 @@ internal sealed class LogArchiver(ClientServices services, ILogger logger) : IDi
     private static readonly TimeSpan FailureLogInterval = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly ArchiveState _state = services.Context.Archive;
+    private readonly ArchiveState _state = ArchiveState.Of(services.Context);
     private readonly CancellationTokenSource _stop = new();
     private readonly object _gate = new();
     private readonly Lock _lock = new();

@@ -29,6 +29,9 @@ internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
 
     public ArchiveCheckpoint Current => _current;
 
+    public static ArchiveState Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new ArchiveState(owner));
+
     /// <summary>Records that the archive reaches an entry. The checkpoint never moves back.</summary>
     public void Advance(LogPoint last, bool isAfterGap)
     {
@@ -54,7 +57,7 @@ internal sealed class ArchiveState(CommandContext context) : ISnapshotPart
     /// </summary>
     public void OnTermBegan()
     {
-        if (_current.Last.Index >= context.Entry.Index)
+        if (_current.Last.Index >= context.Step.Entry.Index)
             _current = ArchiveCheckpoint.None;
     }
 

@@ -35,21 +35,22 @@ internal static class BackupCommands
         if (args.Count == 4 && args.Is(1, "begin"u8))
         {
             if (context.TryInteger(args[3], 1, long.MaxValue / 2, out long interval))
-                context.Reply.Integer(context.BackupTimes.TryBegin(NameOf(args[2]), interval) ? 1 : 0);
+                context.Reply.Integer(BackupTimes.Of(context).TryBegin(NameOf(args[2]), interval) ? 1 : 0);
         }
         else if (args.Count == 2 && args.Is(1, "done"u8))
         {
-            context.BackupTimes.Done();
+            BackupTimes.Of(context).Done();
             context.Reply.Ok();
         }
         else if (args.Count == 5 && context.Version >= GroupVersion.LogArchive
             && (args.Is(1, "archived"u8) || args.Is(1, "gap"u8)))
         {
-            if (context.TryInteger(args[2], 0, context.Entry.Term, out long term)
-                && context.TryInteger(args[3], 0, context.Entry.Index - 1, out long index)
+            if (context.TryInteger(args[2], 0, context.Step.Entry.Term, out long term)
+                && context.TryInteger(args[3], 0, context.Step.Entry.Index - 1, out long index)
                 && context.TryInteger(args[4], 0, context.Now, out long time))
             {
-                context.Archive.Advance(new LogPoint(new EntryId(term, index), time), isAfterGap: args.Is(1, "gap"u8));
+                ArchiveState.Of(context).Advance(new LogPoint(new EntryId(term, index), time),
+                    isAfterGap: args.Is(1, "gap"u8));
                 context.Reply.Ok();
             }
         }
@@ -58,7 +59,7 @@ internal static class BackupCommands
             if (context.TryInteger(args[2], 0, context.Now, out long from)
                 && context.TryInteger(args[3], from, context.Now, out long to))
             {
-                context.Archive.AddGap(from, to);
+                ArchiveState.Of(context).AddGap(from, to);
                 context.Reply.Ok();
             }
         }
@@ -79,7 +80,7 @@ internal static class BackupCommands
     /// </summary>
     private static void Restore(CommandContext context, CommandArgs args)
     {
-        RestoreState restoring = context.RestoreState;
+        RestoreState restoring = RestoreState.Of(context);
         long id = 0;
         if (args.Is(1, "begin"u8) && (args.Count == 2 || (args.Count == 3 && args.Is(2, "replace"u8))))
         {

@@ -39,6 +39,9 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     /// </summary>
     public long ScheduledAt => Volatile.Read(ref _scheduledAt);
 
+    public static BackupTimes Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new BackupTimes(owner));
+
     /// <summary>Whether a node holds the lease at this time. Thread-safe.</summary>
     public bool IsRunningAt(long time) =>
         Volatile.Read(ref _isRunning) && time - Volatile.Read(ref _renewedAt) < LeaseMilliseconds;

@@ -25,15 +25,15 @@ internal sealed class RestoreState(CommandContext context)
 {
     private const string NotInProgress = "ERR this restore is not under way: it was given up, or another one has begun";
 
-    // The RDB file that is being received. context.Replacement loads a file and swaps it in as the new dataset. The
-    // restore is in progress only while context.Replacement is loading this same file.
+    // The RDB file that is being received. DataReplacement loads a file and swaps it in as the new dataset.
+    // The restore is in progress only while DataReplacement is loading this same file.
     private IncomingCopy? _copy;
     private long _id;
     private volatile RestoreProgress _progress = new(0, 0);
     private long _completedId;
 
     /// <summary>Whether a restore is in progress, during which clients cannot write. Thread-safe.</summary>
-    public bool IsInProgress => Volatile.Read(ref _copy) is { } copy && copy == context.Replacement.Copy;
+    public bool IsInProgress => Volatile.Read(ref _copy) is { } copy && copy == DataReplacement.Of(context).Copy;
 
     /// <summary>Null unless a restore is in progress. Thread-safe.</summary>
     public RestoreProgress? Progress => IsInProgress ? _progress : null;
@@ -44,6 +44,9 @@ internal sealed class RestoreState(CommandContext context)
     /// <summary>Raised when a restore ends, with whether the backup has replaced the data.</summary>
     public event Action<bool>? Ended;
 
+    public static RestoreState Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new RestoreState(owner));
+
     /// <summary>
     /// Starts a restore, and discards any unfinished earlier restore. Returns its id, or 0 with an error.
     /// </summary>
@@ -51,15 +54,15 @@ internal sealed class RestoreState(CommandContext context)
     /// <param name="error">The error reply if it cannot start.</param>
     public long Begin(bool replaces, out string error)
     {
-        error = context.IsReplica ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
+        error = context.State.IsReplica ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
             : !replaces && context.Databases.Count > 0 ? $"ERR the cluster has {context.Databases.Count} keys"
             : "";
         if (error.Length > 0)
             return 0;
 
-        context.Waiting.UnblockAll();
-        (_id, _progress) = (context.Entry.Index, new RestoreProgress(0, context.Now));
-        Volatile.Write(ref _copy, context.Replacement.BeginCopy());
+        context.State.Waiting.UnblockAll();
+        (_id, _progress) = (context.Step.Entry.Index, new RestoreProgress(0, context.Now));
+        Volatile.Write(ref _copy, DataReplacement.Of(context).BeginCopy());
         Begun?.Invoke();
         return _id;
     }
@@ -101,13 +104,13 @@ internal sealed class RestoreState(CommandContext context)
         if (Find(id) is not { } copy)
             return id == _completedId && !IsInProgress ? null : NotInProgress; // a repeated END succeeds
 
-        string? refusal = context.Replacement.Adopt(copy);
+        string? refusal = DataReplacement.Of(context).Adopt(copy);
         if (refusal is null)
         {
-            foreach (ISnapshotPart part in context.SnapshotParts)
+            foreach (ISnapshotPart part in context.State.SnapshotParts)
                 part.RestoreBackup(copy.Extras);
 
-            context.SharedItemObserver?.OnBackupRestored();
+            context.State.SharedItemObserver?.OnBackupRestored();
             _completedId = id;
         }
 
@@ -122,7 +125,7 @@ internal sealed class RestoreState(CommandContext context)
     {
         if (IsInProgress)
         {
-            context.Replacement.DropCopy();
+            DataReplacement.Of(context).DropCopy();
             Ended?.Invoke(isRestored);
         }
 

@@ -63,7 +63,7 @@ internal static class ReplicaCommands
                 // This server's own option: a cluster sends its identity, so that it cannot end up replicating from
                 // itself.
                 if (LoopDetection.WouldFormLoop(value, client.Services.Host.Self.ClusterId,
-                    client.Services.Context.SourceState.Source))
+                    SourceState.Of(client.Services.Context).Source))
                 {
                     reply.Error(LoopDetection.Loop);
                     return;

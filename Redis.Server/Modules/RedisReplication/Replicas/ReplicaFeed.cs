@@ -25,12 +25,15 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     private readonly OffsetIndex _offsets = new();
     // Reports what each log entry has changed, as commands that a replica can replay.
-    private readonly EffectStream _effects = context.EffectStream;
+    private readonly EffectStream _effects = EffectStream.Of(context);
     private bool _isRunning;
     private long _leaseEnd;
 
     /// <summary>The retained part of the stream.</summary>
     public Backlog Backlog { get; } = new();
+
+    public static ReplicaFeed Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new ReplicaFeed(owner));
 
     /// <summary>The replication offset after a recent log entry.</summary>
     public long OffsetAt(long index) => _offsets.At(index);
@@ -68,7 +71,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         if (_isRunning)
         {
             byte[] seed = [.. Encoding.ASCII.GetBytes(Backlog.ReplicationId),
-                .. BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(context.Entry.Index))];
+                .. BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(context.Step.Entry.Index))];
             long offset = context.Version >= GroupVersion.ReplicatedFieldExpiries ? Math.Max(Backlog.End, FirstOffset)
                 : Backlog.End;
             Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, 20)), offset, _leaseEnd);
@@ -151,6 +154,6 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             Backlog.Append("*1\r\n$4\r\nEXEC\r\n"u8);
 
         Backlog.WakeReaders();
-        _offsets.Add(context.Entry.Index, Backlog.End);
+        _offsets.Add(context.Step.Entry.Index, Backlog.End);
     }
 }

@@ -44,7 +44,7 @@ internal sealed class Replicas : IDisposable
         _nodeClient = services.Host.NodeClient;
         _logger = services.Loggers.CreateLogger<Replicas>();
         Snapshots = services.Host.Snapshots;
-        Feed = services.Context.ReplicaFeed;
+        Feed = ReplicaFeed.Of(services.Context);
         Backlog.Size = () => options.Replication.BacklogSize;
         Backlog.MaxReaderLag = () => options.OutputBufferLimits.Replica.Hard;
         _timer = Platform.Time.CreateTimer(_ => OnTimer(), null, RenewalInterval, RenewalInterval);

@@ -17,7 +17,7 @@ internal static class ReplicaOfCommands
 
     private static void Run(CommandContext context, CommandArgs args)
     {
-        SourceState state = context.SourceState;
+        SourceState state = SourceState.Of(context);
         if (args.Is(1, "no"u8) && args.Is(2, "one"u8))
         {
             state.End();
@@ -25,7 +25,7 @@ internal static class ReplicaOfCommands
             return;
         }
 
-        if (context.Slots is not null) // the cluster is sharded
+        if (context.State.Slots is not null) // the cluster is sharded
         {
             context.Reply.Error(
                 "ERR this group has only a part of the slots: run REPLICAOF first, then share the slots"u8);

@@ -26,7 +26,7 @@ internal sealed class ReplicaOfFilter(
         if (!command.Has(CommandFlags.Logged) || !ReplicaOfCommands.Rows.Contains(command) || args.Count != 3)
             return null;
 
-        if (client.Services.Context.SourceState.AwaitsWithdrawal)
+        if (SourceState.Of(client.Services.Context).AwaitsWithdrawal)
             return "-TRYAGAIN the cluster is discarding a copy that does not fit in memory\r\n"u8.ToArray();
 
         bool isSentinel = client.Session.Name.StartsWith(SentinelNamePrefix, StringComparison.Ordinal);

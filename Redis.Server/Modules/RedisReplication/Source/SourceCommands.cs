@@ -19,25 +19,26 @@ internal sealed class SourceCommands(CommandContext context)
     {
         RespWriter outer = context.Reply;
         DataOptions options = context.Options;
+        CurrentRequest request = context.Request;
         context.Reply = Reply;
         if (context.Version >= GroupVersion.SourceBypassesLimits)
         {
-            context.IsFromSource = true;
+            context.Request = context.Request with { IsFromSource = true };
             context.Options = options with { ProtoMaxBulkLen = Array.MaxLength, Databases = int.MaxValue };
         }
 
-        context.IsInTransaction = true; // blocking commands must not block: they already completed on the source
+        // Blocking commands must not block: they already completed on the source.
+        context.Request = context.Request with { IsInTransaction = true };
         context.Databases.SuspendExpiry();
-        context.Replacement.IsApplyingUpstream = true;
+        DataReplacement.Of(context).IsApplyingUpstream = true;
         try
         {
             return RunAll(source, commands);
         }
         finally
         {
-            context.Replacement.IsApplyingUpstream = false;
-            context.IsInTransaction = false;
-            context.IsFromSource = false;
+            DataReplacement.Of(context).IsApplyingUpstream = false;
+            context.Request = request;
             context.Options = options;
             context.Reply = outer;
         }
@@ -100,7 +101,7 @@ internal sealed class SourceCommands(CommandContext context)
 
         Reply.Clear();
         context.Select(database);
-        long started = context.CallMeter?.Now ?? 0;
+        context.Observers.OnCalling(isInScript: false);
         try
         {
             context.Run(command, args);
@@ -110,7 +111,7 @@ internal sealed class SourceCommands(CommandContext context)
             return $"'{command.FullName}' of the source could not be run: {exception.Message}";
         }
 
-        context.CallMeter?.OnExecuted(command, args, started, Reply.Written);
+        context.Observers.OnCalled(command, args, Reply.Written, isInScript: false);
 
         // A script that fails partway has failed at the same point on the source.
         return Reply.ErrorCount == 0 || command is ScriptCommand

@@ -35,17 +35,17 @@ internal sealed class SourceConnector : IDisposable
         _options = options;
         _dial = dial;
         _logger = logger;
-        context.SourceState.Changed += OnSourceChanged;
+        SourceState.Of(context).Changed += OnSourceChanged;
 
         // After a restart with more memory, a replay of the log would load the copy that the cluster has refused.
-        context.SourceState.CopyWithdrawn += () => _ = host.Snapshots.TakeAsync(keepsTail: false, waits: true);
+        SourceState.Of(context).CopyWithdrawn += () => _ = host.Snapshots.TakeAsync(keepsTail: false, waits: true);
     }
 
     /// <summary>The current link, or null. Thread-safe.</summary>
     public SourceLink? Link => _link;
 
     /// <summary>Keys loaded so far by the full sync in progress. Thread-safe.</summary>
-    public long CopiedKeys => _context.Replacement.Copy?.Keys ?? 0;
+    public long CopiedKeys => DataReplacement.Of(_context).Copy?.Keys ?? 0;
 
     /// <summary>When the last link closed (<see cref="Environment.TickCount64"/>). Thread-safe.</summary>
     public long DisconnectedAt { get; private set; } = Environment.TickCount64;
@@ -54,7 +54,7 @@ internal sealed class SourceConnector : IDisposable
 
     private void OnSourceChanged()
     {
-        if (_context.SourceState.Source is { StopReason.Length: > 0 } source)
+        if (SourceState.Of(_context).Source is { StopReason.Length: > 0 } source)
             _logger.LogError("{Host}:{Port} cannot be followed: {Reason}", source.Host, source.Port, source.StopReason);
 
         Reconcile();
@@ -64,7 +64,7 @@ internal sealed class SourceConnector : IDisposable
     public void Reconcile()
     {
         long wanted = _consensus.State.Role == RaftRole.Leader
-            && _context.SourceState.Source is { StopReason: "" } source ? source.SourceId : 0;
+            && SourceState.Of(_context).Source is { StopReason: "" } source ? source.SourceId : 0;
         lock (_lock)
         {
             if (wanted == _currentSourceId)
@@ -109,7 +109,7 @@ internal sealed class SourceConnector : IDisposable
             // Apply all earlier entries first, including those of previous leaders: they determine the offset to resume
             // at.
             if (!await ReadBarrierAsync().ConfigureAwait(false)
-                || _context.SourceState.Source is not { StopReason: "" } source
+                || SourceState.Of(_context).Source is not { StopReason: "" } source
                 || source.SourceId != sourceId)
             {
                 return "this node is not the leader";
@@ -117,14 +117,15 @@ internal sealed class SourceConnector : IDisposable
 
             SourceAdmission admission =
                 await SourceAdmission.CreateAsync(_host, _options.Raft.ConnectionTimeout).ConfigureAwait(false);
-            if (_context.Replacement.Copy is { IsTooLarge: true } copy && admission.CheckCopy(copy, 0) is { } refusal)
+            if (DataReplacement.Of(_context).Copy is { IsTooLarge: true } copy
+                && admission.CheckCopy(copy, 0) is { } refusal)
             {
                 await proposer.AddAsync(SourceStep.Refused, 0, ByteText.Encode(refusal)).ConfigureAwait(false);
                 return refusal;
             }
 
             // Discard the partial RDB file of a full sync that an earlier link did not finish.
-            if (_context.Replacement.Copy is not null)
+            if (DataReplacement.Of(_context).Copy is not null)
                 await proposer.AddAsync(SourceStep.FullSyncAborted, 0, default).ConfigureAwait(false);
 
             Transport transport = await _dial($"{source.Host}:{source.Port}", stop).ConfigureAwait(false);

@@ -97,7 +97,7 @@ internal sealed class SourceLink : IDisposable
         {
             // If the source reports this cluster's own replication id, then it replicates from this cluster: a loop.
             case ["+FULLRESYNC", var replicationId, _]
-                when DerivedReplicationId.AreSame(replicationId, _context.ReplicaFeed.Backlog.ReplicationId):
+                when DerivedReplicationId.AreSame(replicationId, ReplicaFeed.Of(_context).Backlog.ReplicationId):
                 await BreakLoopAsync("it is a replica of this cluster").ConfigureAwait(false);
                 break;
             case ["+FULLRESYNC", var replicationId, var start]:
@@ -148,7 +148,8 @@ internal sealed class SourceLink : IDisposable
             .ConfigureAwait(false);
         await RequestAsync("REPLCONF", "capa", "eof", "capa", "psync2").ConfigureAwait(false);
         await RequestAsync("REPLCONF", "version", ValkeyVersion).ConfigureAwait(false);
-        string loop = await RequestAsync(LoopDetection.Request(_clusterId, _context.ReplicaFeed.Backlog.ReplicationId))
+        string loop =
+            await RequestAsync(LoopDetection.Request(_clusterId, ReplicaFeed.Of(_context).Backlog.ReplicationId))
             .ConfigureAwait(false);
         if (LoopDetection.IsLoop(loop))
             await BreakLoopAsync("it belongs to this cluster, or follows it").ConfigureAwait(false);
@@ -192,14 +193,14 @@ internal sealed class SourceLink : IDisposable
 
         // A node can drop chunks that do not fit, but must obey the next entry. So load the whole file here first.
         await _proposer.SettledAsync().ConfigureAwait(false);
-        while (_context.Replacement.Copy is { IsIdle: false })
+        while (DataReplacement.Of(_context).Copy is { IsIdle: false })
             await Task.Delay(RetryDelay).ConfigureAwait(false);
 
         await CheckCopyAsync(0).ConfigureAwait(false);
         await _proposer.AddAsync(SourceStep.FullSyncCompleted, offset, Encoding.ASCII.GetBytes(replicationId))
             .ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
-        if (_context.SourceState.Source is not { StopReason: "" })
+        if (SourceState.Of(_context).Source is not { StopReason: "" })
             throw new IOException("it has data that this server does not support");
 
         _logger.LogInformation("Full sync from {Host}:{Port} finished: {Keys} keys", _source.Host, _source.Port,
@@ -239,7 +240,7 @@ internal sealed class SourceLink : IDisposable
     {
         // Backpressure: once applied, chunks are queued in Replacement.Copy, which parses them in the background. Wait
         // while that queue is full.
-        while (_context.Replacement.Copy is { IsFull: true })
+        while (DataReplacement.Of(_context).Copy is { IsFull: true })
             await Task.Delay(RetryDelay).ConfigureAwait(false);
 
         await CheckCopyAsync(length).ConfigureAwait(false);
@@ -252,7 +253,7 @@ internal sealed class SourceLink : IDisposable
 
     private Task CheckCopyAsync(int length)
     {
-        IncomingCopy? copy = _context.Replacement.Copy;
+        IncomingCopy? copy = DataReplacement.Of(_context).Copy;
         return (copy?.Refusal ?? _admission.CheckCopy(copy, length)) is { } refusal
             ? RefuseAsync(refusal) : Task.CompletedTask;
     }
@@ -260,7 +261,7 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Proposes commands as they arrive, and keeps each transaction in one entry.</summary>
     private async Task FollowAsync(long offset)
     {
-        int database = _context.SourceState.Source?.Database ?? 0;
+        int database = SourceState.Of(_context).Source?.Database ?? 0;
 
         // "read" counts the buffered bytes that have been parsed. "complete" counts those of them that can be proposed,
         // which excludes an unfinished transaction unless it has reached MaxTransactionLength.
@@ -387,7 +388,7 @@ internal sealed class SourceLink : IDisposable
 
     private void Acknowledge()
     {
-        if (_context.SourceState.Source is { } source && source.SourceId == _source.SourceId)
+        if (SourceState.Of(_context).Source is { } source && source.SourceId == _source.SourceId)
             Send("REPLCONF", "ACK", source.Offset.ToString(CultureInfo.InvariantCulture));
     }
 }

@@ -16,7 +16,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     private readonly SourceCommands _commands = new(context);
 
     // Loads the RDB file of a full sync into separate databases (its Copy), and swaps them in at the end (Adopt).
-    private readonly DataReplacement _replacement = context.Replacement;
+    private readonly DataReplacement _replacement = DataReplacement.Of(context);
     private volatile ReplicationSource? _source;
     private volatile IncomingCopy? _unloadedCopy;
 
@@ -26,7 +26,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         get => _source;
         private set
         {
-            context.IsReplica = value is not null;
+            context.State.IsReplica = value is not null;
             bool hasChanged = _source?.SourceId != value?.SourceId || _source?.StopReason != value?.StopReason;
             _source = value;
             if (hasChanged)
@@ -47,13 +47,16 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// </summary>
     public bool AwaitsWithdrawal => _unloadedCopy is { } copy && copy == _replacement.Copy;
 
+    public static SourceState Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new SourceState(owner));
+
     /// <summary>REPLICAOF host port.</summary>
     public void Follow(string host, int port)
     {
         ThrowIfCopyIsMissing();
         _replacement.DropCopy();
-        context.Waiting.UnblockAll();
-        Source = new ReplicationSource(context.Entry.Index, host, port);
+        context.State.Waiting.UnblockAll();
+        Source = new ReplicationSource(context.Step.Entry.Index, host, port);
     }
 
     /// <summary>REPLICAOF NO ONE: keeps the data and makes it writable.</summary>

@@ -250,7 +250,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         (_epoch, _split) = (_epoch with { Branch = EntryName(_ownId), Superseded = superseded }, Split.None);
     }
 
-    private string EntryName(string ownId) => $"{ownId}:{context.Entry.Index}";
+    private string EntryName(string ownId) => $"{ownId}:{context.Step.Entry.Index}";
 
     private void BeginEpoch(string ownId, long after)
     {

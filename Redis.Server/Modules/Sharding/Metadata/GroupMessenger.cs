@@ -22,7 +22,7 @@ internal sealed class GroupMessenger(string group, ClientServices services, Meta
     private static readonly byte[] DigestRequest = RespClient.Request("RAFT.SHARDGROUP", "KNOWN");
     private static readonly byte[] ItemsRequest = RespClient.Request("RAFT.SHARDGROUP", "ITEMS");
 
-    private readonly ShardState _state = services.Context.Shards;
+    private readonly ShardState _state = ShardState.Of(services.Context);
     private readonly CancellationTokenSource _stop = new();
     private Completion? _idle;
     private string _loggedFailure = "";

@@ -24,7 +24,7 @@ internal sealed class MetadataService : IDisposable
 
     public MetadataService(ClientServices services, ILogger logger)
     {
-        (_services, _state, _logger) = (services, services.Context.Shards, logger);
+        (_services, _state, _logger) = (services, ShardState.Of(services.Context), logger);
         _state.Changed += () => Array.ForEach(_messengers, messenger => messenger.Wake());
     }
 

@@ -74,7 +74,7 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     {
         string group = reader.Text();
         long number = reader.Number();
-        if (group == context.Shards.Table?.Own.Id)
+        if (group == ShardState.Of(context).Table?.Own.Id)
         {
             Latest = Math.Max(Latest, number);
             return "";
@@ -86,7 +86,7 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
             ReadOnlySpan<byte> channel = reader.Bytes();
             ReadOnlySpan<byte> message = reader.Bytes();
             if (++number > delivered)
-                context.Channels.Publish(channel, message);
+                context.Observers.Publish(channel, message);
         }
 
         _delivered[group] = Math.Max(number, delivered);

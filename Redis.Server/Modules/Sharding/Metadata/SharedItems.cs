@@ -31,11 +31,12 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// <summary>The stamp of each record, for the digest of a gossiping group.</summary>
     public Dictionary<string, long> Stamps => _changes.ToDictionary(pair => pair.Key, pair => pair.Value.Stamp);
 
-    private Scripts Scripts => context.Scripts;
+    private Scripts Scripts => Scripts.Of(context);
 
     private Coordination Coordination => state.Coordination;
 
-    private IEnumerable<string> AllKeys => context.Users.Names.Select(name => KeyOf(SharedItemKind.User, name))
+    private IEnumerable<string> AllKeys =>
+        ReplicatedUsers.Of(context).Names.Select(name => KeyOf(SharedItemKind.User, name))
         .Concat(Scripts.Libraries.All.Select(library => KeyOf(SharedItemKind.Library, library.Name)))
         .Concat(Scripts.Cache.PinnedDigests.Order(StringComparer.Ordinal)
             .Select(name => KeyOf(SharedItemKind.Script, name)))
@@ -172,7 +173,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             _changes.Remove(key);
             if (KindOf(key) == SharedItemKind.User)
-                context.Users.Forget(key[1..]);
+                ReplicatedUsers.Of(context).Forget(key[1..]);
             else
                 Scripts.Libraries.Delete(key[1..]);
         }
@@ -248,7 +249,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     private byte[]? ValueOf(SharedItemKind kind, string name) => kind switch
     {
-        SharedItemKind.User => context.Users.TryFind(name, out AclRights? rights) && rights is not null
+        SharedItemKind.User => ReplicatedUsers.Of(context).TryFind(name, out AclRights? rights) && rights is not null
             ? AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights)) : null,
         SharedItemKind.Library => Scripts.Libraries.All.FirstOrDefault(library => library.Name == name)?.Code,
         _ => Scripts.Cache.Find(name)?.Body,
@@ -261,10 +262,11 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             case SharedItemKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
                 && Coordination.IsOrdered:
-                context.Users.Forget(item.Name); // the restored backup lacks this user, but it cannot be deleted
+                // The restored backup lacks this user, but it cannot be deleted.
+                ReplicatedUsers.Of(context).Forget(item.Name);
                 break;
             case SharedItemKind.User:
-                context.Users.Adopt(item.Name, item.Value is { } rules ? AclText.Decode(rules) : null);
+                ReplicatedUsers.Of(context).Adopt(item.Name, item.Value is { } rules ? AclText.Decode(rules) : null);
                 break;
             case SharedItemKind.Library when item.Value is null:
                 Scripts.Libraries.Delete(item.Name);

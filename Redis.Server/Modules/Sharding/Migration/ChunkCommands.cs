@@ -17,7 +17,7 @@ internal sealed class ChunkCommands(CommandContext context)
     {
         RespWriter outer = context.Reply;
         context.Reply = Reply;
-        context.IsInTransaction = true; // so that no command blocks
+        context.Request = context.Request with { IsInTransaction = true }; // so that no command blocks
         try
         {
             while (!commands.IsEmpty)
@@ -45,7 +45,7 @@ internal sealed class ChunkCommands(CommandContext context)
         finally
         {
             Reply.Clear();
-            context.IsInTransaction = false;
+            context.Request = context.Request with { IsInTransaction = false };
             context.Reply = outer;
         }
     }

@@ -47,7 +47,7 @@ internal sealed class LiveCopy : IDisposable
         if (copy._chunks is null)
             return null;
 
-        context.EffectStream.EntryApplied += copy.OnEntryApplied;
+        EffectStream.Of(context).EntryApplied += copy.OnEntryApplied;
         return copy;
     }
 
@@ -89,7 +89,7 @@ internal sealed class LiveCopy : IDisposable
 
     public void Dispose()
     {
-        _context.EffectStream.EntryApplied -= OnEntryApplied;
+        EffectStream.Of(_context).EntryApplied -= OnEntryApplied;
         _chunks?.Dispose();
         _output.Dispose();
         _changes.Clear();

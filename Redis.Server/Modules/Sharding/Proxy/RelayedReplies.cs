@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Passes another group's reply to a relayed request on to the client, once the client's earlier requests are answered.
 /// Apply thread only.
 /// </summary>
-internal sealed class RelayedReplies(CommandContext context)
+internal sealed class RelayedReplies(CommandContext context, Invalidations invalidations)
 {
     private readonly PayloadCommands _commands = new(context.Table);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -77,7 +77,7 @@ internal sealed class RelayedReplies(CommandContext context)
         _commands.ForEach(payload, (command, args) =>
         {
             if (command is ScriptCommand || (command.Has(CommandFlags.ReadOnly) && !command.Has(CommandFlags.PubSub)))
-                context.Invalidations.OnRemoteCommand(session, command, args);
+                invalidations.OnRemoteCommand(session, command, args);
         });
     }
 }

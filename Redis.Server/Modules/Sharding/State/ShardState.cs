@@ -48,9 +48,9 @@ internal sealed class ShardState : ISnapshotPart
         _imports = new Imports(context, this);
         Guard = new SlotGuard(context, this);
         Coordination = new Coordination(context, this);
-        context.SharedItemObserver = SharedItems = new SharedItems(context, this);
+        context.State.SharedItemObserver = SharedItems = new SharedItems(context, this);
         Messages = new PublishedMessages(context);
-        context.Channels.ForwardToOtherGroups = OnPublished;
+        context.State.Published = OnPublished;
     }
 
     /// <summary>Raised when there is something to send to the other groups.</summary>
@@ -110,6 +110,9 @@ internal sealed class ShardState : ISnapshotPart
     /// </summary>
     private bool SupportsFences => _context.Version >= GroupVersion.OrderedMetadata;
 
+    public static ShardState Of(CommandContext context) =>
+        context.State.Parts.Get(static owner => new ShardState(owner));
+
     /// <summary>Applies an entry. Each handler returns an error reply, or an empty string on success.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
@@ -126,7 +129,7 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.AssignSuccessorId when _table is { } known =>
                 AssignSuccessorId(known, reader.Text(), reader.Text()),
             ShardAction.Resume => Resume(isForced: reader.Flag()),
-            ShardAction.Lock => MarkKeys(reader.Keys(), key => Moving.Lock(key, _context.Entry.Id)),
+            ShardAction.Lock => MarkKeys(reader.Keys(), key => Moving.Lock(key, _context.Step.Entry.Id)),
             ShardAction.BeginCopy => MarkKeys(reader.Keys(), key => Moving.MarkPossiblyCopied(key)),
             ShardAction.Moved => RemoveMoved(reader.Entry(), reader.Keys()),
             ShardAction.Release => Release(reader.Entry(), isInDoubt: reader.Flag()),
@@ -222,7 +225,7 @@ internal sealed class ShardState : ISnapshotPart
 
     private void OnPublished(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
     {
-        if (HasOthers && _context.IsApplying)
+        if (HasOthers && _context.Step.IsApplying)
         {
             Messages.Add(channel, message);
             Changed?.Invoke();
@@ -331,7 +334,7 @@ internal sealed class ShardState : ISnapshotPart
             // A node list's version has the type EntryId, but its Term is not a Raft term. It is a counter, or a
             // timestamp while some group runs release 0.2.0.
             long next = Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1);
-            version = SupportsSlotVersions ? new EntryId(next, _context.Entry.Index) : _context.Entry.Id;
+            version = SupportsSlotVersions ? new EntryId(next, _context.Step.Entry.Index) : _context.Step.Entry.Id;
         }
 
         _table = _table?.WithNodes(id, nodes, version);
@@ -343,7 +346,7 @@ internal sealed class ShardState : ISnapshotPart
     private string SetTable(ShardTable next, bool isRemote = false)
     {
         ShardTable? before = _table;
-        if (!next.IsSingleGroupWithAllSlots && _context.IsReplica)
+        if (!next.IsSingleGroupWithAllSlots && _context.State.IsReplica)
             return "ERR the cluster follows a Redis, which has all slots: end that with REPLICAOF NO ONE";
 
         if (!next.IsSingleGroupWithAllSlots && HasOtherDatabases())
@@ -355,7 +358,7 @@ internal sealed class ShardState : ISnapshotPart
         // The revision is normally the entry's index. A restored group's log indexes start again, so the revision must
         // also exceed its previous value.
         if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
-            Revision = Math.Max(_context.Entry.Index, SupportsSlotVersions ? Revision + 1 : 0);
+            Revision = Math.Max(_context.Step.Entry.Index, SupportsSlotVersions ? Revision + 1 : 0);
 
         Install(next.IsSingleGroupWithAllSlots ? null : next);
         Moving.RetainMigrating(next);
@@ -383,16 +386,11 @@ internal sealed class ShardState : ISnapshotPart
         // Keys left behind when a slot was given away are outdated once the slot is imported again.
         RemoveKeysOf(slot => before?.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
 
-        // Invalidate client-side caches, because this node will not see changes to a slot that moves away. Invalidating
-        // the slot's keys is not enough: clients also cache that a key does not exist.
-        if (_context.Invalidations.IsActive && Enumerable.Range(0, KeySlot.Count).Any(Departs))
-            _context.Invalidations.InvalidateAll();
-
+        _context.Observers.OnSlotsChanged(Departs, slot => next.PlaceOf(slot) == SlotPlace.Elsewhere);
         RedirectBlockedClients();
 
         // Reserved elements cannot be put back later, when the target group may have their key.
-        _context.Waiting.ReleaseWhere(waiter => next.PlaceOf(KeySlot.Of(waiter.Keys[0])) == SlotPlace.Migrating);
-        _context.Channels.EndShardChannels(channel => next.PlaceOf(KeySlot.Of(channel)) == SlotPlace.Elsewhere);
+        _context.State.Waiting.ReleaseWhere(waiter => next.PlaceOf(KeySlot.Of(waiter.Keys[0])) == SlotPlace.Migrating);
 
         bool Departs(int slot) => (before?.PlaceOf(slot) ?? SlotPlace.Here, next.PlaceOf(slot))
             is (not SlotPlace.Elsewhere, SlotPlace.Elsewhere) or (SlotPlace.Here, SlotPlace.Migrating)
@@ -413,7 +411,7 @@ internal sealed class ShardState : ISnapshotPart
     private void Install(ShardTable? table)
     {
         _table = table;
-        _context.Slots = table is null ? null : Guard;
+        _context.State.Slots = table is null ? null : Guard;
         Keyspace.IndexSlots(table is not null);
     }
 
@@ -477,6 +475,6 @@ internal sealed class ShardState : ISnapshotPart
     private void RedirectBlockedClients()
     {
         if (_table is not null)
-            _context.Waiting.FailWhere(Guard.RefusalOf);
+            _context.State.Waiting.FailWhere(Guard.RefusalOf);
     }
 }

@@ -77,7 +77,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             return true;
         }
 
-        Reset(context.IsAsking);
+        Reset(context.Request.IsAsking);
         Inspect(command, args);
         if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
         {
@@ -93,7 +93,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     public bool AdmitsAll(ReadOnlySpan<byte> frames)
     {
-        Reset(context.IsAsking);
+        Reset(context.Request.IsAsking);
         while (!frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             CommandArgs args = _parser.Args(frames[..length]);

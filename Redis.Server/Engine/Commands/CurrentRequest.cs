@@ -1,0 +1,55 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// The circumstances of the running request. Every entry and every read replaces the whole value, so nothing of a read
+/// on one node can leak into the next entry.
+/// </summary>
+internal readonly struct CurrentRequest()
+{
+    /// <summary>The instruction and memory limits for scripts of this entry or read.</summary>
+    public ScriptLimits ScriptLimits { get; init; } = ScriptLimits.Default;
+
+    /// <summary>
+    /// The calling user, or null if that user is unrestricted. Set only for commands that check permissions while they
+    /// run (<see cref="Command.NeedsCallerRights"/>).
+    /// </summary>
+    public ICaller? Caller { get; init; }
+
+    /// <summary>Whether the client sent ASKING before the request.</summary>
+    public bool IsAsking { get; init; }
+
+    /// <summary>
+    /// Whether the command was replicated from an upstream Redis. Such a command may use syntax that Redis accepts only
+    /// from its master.
+    /// </summary>
+    public bool IsFromSource { get; init; }
+
+    /// <summary>Whether the command runs inside MULTI or a script, where nothing blocks.</summary>
+    public bool IsInTransaction { get; init; }
+
+    /// <summary>
+    /// Whether the reply being written goes to a script. Every node builds such a reply, not only the client's node.
+    /// </summary>
+    public bool RepliesToScript { get; init; }
+
+    /// <summary>During a read, the client's WATCHed keys; null if the client cannot watch keys.</summary>
+    public WatchSet? Watches { get; init; }
+
+    /// <summary>
+    /// Set for reads on a follower, which are never proposed as entries. They may still wait for another entry to
+    /// advance cluster time.
+    /// </summary>
+    public bool SkipsWriteBack { get; init; }
+
+    /// <summary>
+    /// Set by a read that computed something worth storing, such as the estimate of PFCOUNT. The command is then
+    /// proposed as an entry, if <see cref="EngineStep.MayWriteBack"/> allows it.
+    /// </summary>
+    public bool NeedsWriteBack { get; init; }
+
+    /// <summary>
+    /// The original deadline of a command that blocks again after its wait was interrupted; 0 to use the command's own
+    /// timeout.
+    /// </summary>
+    public long ResumedDeadline { get; init; }
+}

@@ -1,0 +1,105 @@
+namespace Redis.Server.Engine;
+
+/// <summary>One step of the engine: a log entry, with the waiters and expiries that it triggers, or a read.</summary>
+internal sealed class EngineStep(CommandContext context)
+{
+    private readonly Databases _databases = context.Databases;
+    private readonly ReplicatedState _state = context.State;
+    private readonly DeterministicRandom _random = new();
+    private bool _isSeeded;
+    private long _reads;
+
+    /// <summary>The entry being applied; for a read, the last applied one.</summary>
+    public EntryPosition Entry { get; private set; }
+
+    /// <summary>True while an entry is applied, false during a read. Only entries may change state.</summary>
+    public bool IsApplying { get; private set; }
+
+    /// <summary>
+    /// Records what commands change, for Redis replicas and slot migration; null while neither is active.
+    /// </summary>
+    public IEffects? Effects { get; set; }
+
+    /// <summary>
+    /// For an entry, <see cref="Databases.Now"/>. For a read, the leader's clock, which advances even while the log is
+    /// idle.
+    /// </summary>
+    public long LeaderClockNow => Math.Max(context.Now, _databases.Clock);
+
+    /// <summary>
+    /// Whether the running read may be proposed as a log entry. True only on the leader, and only on the read's first
+    /// run (see <see cref="WillRunAgain"/>).
+    /// </summary>
+    public bool MayWriteBack => _databases.LeaderClock > 0 && !context.Request.SkipsWriteBack;
+
+    /// <summary>
+    /// Whether the running read will be discarded and repeated. There are three causes. The read may have found a key
+    /// that has expired by the leader's clock, so that a log entry must first advance cluster time. The read may have a
+    /// result to store (<see cref="CurrentRequest.NeedsWriteBack"/>). Or its reply may be too long for a network
+    /// thread, so that the apply thread must build it.
+    /// </summary>
+    public bool WillRunAgain => context.Reply.IsDeferred
+        || (_databases.LeaderClock > 0 && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
+
+    /// <summary>Random numbers, the same for this entry on every replica.</summary>
+    public DeterministicRandom Random
+    {
+        get
+        {
+            if (!_isSeeded)
+                _random.Seed(Entry.Term, Entry.Index);
+            _isSeeded = true;
+            return _random;
+        }
+    }
+
+    /// <summary>
+    /// Random numbers that affect only the reply. Normally only the client's node builds the reply. If that node drew
+    /// from <see cref="Random"/>, the entry's later commands would get different numbers on different nodes. The node
+    /// therefore draws from a copy. No copy is needed if the reply goes to a script and every node builds that reply in
+    /// full.
+    /// </summary>
+    public DeterministicRandom RandomForReply =>
+        context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply) ? Random : Random.Copy();
+
+    /// <summary>
+    /// Starts applying an entry. Its commands see the given time, and random numbers seeded from its position.
+    /// </summary>
+    public void BeginEntry(EntryPosition entry, long time)
+    {
+        Entry = entry;
+        IsApplying = true;
+        _databases.Now = time;
+        _isSeeded = false;
+        Effects?.BeginEntry();
+        _state.Waiting.BeginEntry();
+    }
+
+    /// <summary>
+    /// Ends an entry: serves the blocked commands whose keys are ready, and deletes at most
+    /// <paramref name="maxExpiries"/> expired keys.
+    /// </summary>
+    public void EndEntry(int maxExpiries)
+    {
+        _state.Waiting.EndEntry();
+        _databases.RemoveExpired(maxExpiries);
+        _databases.StoredReplies.ExpireDue(context.Now);
+        _state.Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
+        _state.ReplicatedWatches.EndEntry();
+        _databases.EndEntry();
+        Effects?.EndEntry();
+    }
+
+    /// <summary>
+    /// Starts a read of the state as of entry <paramref name="at"/>. A read runs on one node only, so each read can
+    /// have its own random seed.
+    /// </summary>
+    public void BeginRead(EntryPosition at, long time)
+    {
+        Entry = at;
+        IsApplying = false;
+        _databases.Now = time;
+        _random.Seed(Entry.Term, long.MinValue + _reads++);
+        _isSeeded = true;
+    }
+}

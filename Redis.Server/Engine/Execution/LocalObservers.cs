@@ -1,0 +1,84 @@
+namespace Redis.Server.Engine;
+
+/// <summary>
+/// This node's subscribers, client tracking and statistics. The node reads them here; commands have only the base
+/// class, through which they can only write.
+/// </summary>
+internal sealed class LocalObservers(CommandContext context) : NodeObservers
+{
+    private readonly SubscriberCounts _counts = SubscriberCounts.Of(context);
+    private long _scriptCallStart;
+    private long _sourceCallStart;
+
+    public Channels Channels { get; } = new();
+
+    public Invalidations Invalidations { get; } = new(context.Databases);
+
+    /// <summary>The sender of the running request; null if it is connected to another node.</summary>
+    public EngineClient? Client { get; set; }
+
+    /// <summary>Counts the commands that scripts call; null without statistics.</summary>
+    public ICallMeter? CallMeter { get; set; }
+
+    /// <summary>Shows the running script's calls to MONITOR clients; null if there are none.</summary>
+    public IScriptCallObserver? CallObserver { get; set; }
+
+    // A reply that a script sees or a token stores must be the same on every node.
+    private bool IsReplyReplicated => context.Request.RepliesToScript || context.State.Once.IsRecording;
+
+    public override void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
+        Channels.Publish(channel, message);
+
+    /// <remarks>
+    /// Every node builds a reply that a script sees or a token stores, so it comes from replicated state alone. Before
+    /// <see cref="GroupVersion.SubscriberCounts"/> that gives 0. No other number would do: it is what a node of any
+    /// release finds when it replays the entry after a restart. Only a reply that goes straight to the client uses
+    /// this node's own count, which already leaves out the connections that have just closed.
+    /// </remarks>
+    public override void PublishAndReply(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isSharded)
+    {
+        SubscriptionKind kind = isSharded ? SubscriptionKind.ShardChannel : SubscriptionKind.Channel;
+        int deliveredHere = isSharded ? Channels.PublishToShard(channel, message) : Channels.Publish(channel, message);
+        if (IsReplyReplicated)
+            context.Reply.Integer(_counts.ReceiversOf(kind, channel));
+        else if (!context.Reply.IsMuted)
+            context.Reply.Integer(deliveredHere + _counts.ReceiversOf(kind, channel, Channels.NodeId()));
+    }
+
+    public override void ReplyRuleError(string error) =>
+        context.Reply.Error($"ERR {(IsReplyReplicated ? null : Client)?.DenialObserver.AsTyped(error) ?? error}");
+
+    public override void OnDenied(AclReason reason, AclContext where, string what) =>
+        Client?.DenialObserver.OnDenied(reason, where, what);
+
+    // As in Redis, a client that runs FLUSHDB or FLUSHALL gets its invalidation messages before the reply.
+    public override void OnFlushed() => Invalidations.FlushOwnChanges(beforeReply: true);
+
+    public override void OnSlotsChanged(Func<int, bool> departs, Func<int, bool> isElsewhere)
+    {
+        // Invalidate client-side caches, because this node will not see changes to a slot that moves away. Invalidating
+        // the slot's keys is not enough: clients also cache that a key does not exist.
+        if (Invalidations.IsActive && Enumerable.Range(0, KeySlot.Count).Any(departs))
+            Invalidations.InvalidateAll();
+
+        Channels.EndShardChannels(channel => isElsewhere(KeySlot.Of(channel)));
+    }
+
+    public override void OnCalling(bool isInScript) =>
+        (isInScript ? ref _scriptCallStart : ref _sourceCallStart) = CallMeter?.Now ?? 0;
+
+    public override void OnCalled(Command command, CommandArgs args, ReadOnlySpan<byte> reply, bool isInScript)
+    {
+        if (Client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && !context.Step.WillRunAgain)
+            Invalidations.TrackRead(session, command, args);
+
+        CallObserver?.OnCalled(command, args, context.Keyspace.Number);
+        CallMeter?.OnExecuted(command, args, isInScript ? _scriptCallStart : _sourceCallStart, reply);
+    }
+
+    public override void OnCallRejected(Command? command, ReadOnlySpan<byte> error) =>
+        CallMeter?.OnRejected(command, error);
+
+    public override void OnBlockedCommandFailed(Command command, bool isRefused) =>
+        CallMeter?.OnBlockedCommandFailed(command, isRefused);
+}

@@ -1,0 +1,146 @@
+namespace Redis.Server.Engine;
+
+/// <summary>A decoded payload. It is valid until the next one is decoded, which reuses the parser.</summary>
+internal ref struct PreparedRequest()
+{
+    public ReadOnlyMemory<byte> Payload; // without its headers
+    public Command? Command; // null for a transaction, for a payload that is not a request, and for a rejected command
+    public CommandArgs Words; // of a single command, including RAFT.ONCE and its token
+    public bool IsQuick; // cheap enough to run on a network thread
+    public int Database;
+    public CurrentRequest Circumstances = new();
+    public UserToCheck? User; // null unless the users have changed since the request was received
+    public bool HasToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
+    public int StoredReplyVersion; // the RESP version of the stored reply; 0 if unspecified
+    public ulong? ResumedFingerprint; // for a blocking command that is proposed again: the original request's hash
+    public ReadOnlyMemory<byte> Token; // a transaction's idempotency token
+    public ReadOnlyMemory<byte> Watched; // a transaction's WATCHed keys, encoded
+
+    /// <summary>The arguments of a single command, without its token.</summary>
+    public readonly CommandArgs Args => HasToken ? Words.From(OnceCommand.PrefixArgumentCount) : Words;
+}
+
+/// <summary>Decodes the payloads of entries and reads, and writes the error for one that cannot run.</summary>
+internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck rights)
+{
+    // A payload of this size or more is never quick enough to run on a network thread, whatever its command, because
+    // just copying it is slow.
+    private const int LongPayload = 1024 * 1024;
+
+    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+    private readonly ReplicatedUsers _users = ReplicatedUsers.Of(context);
+    private readonly CallerCache _callers = new(context);
+
+    /// <summary>Fills in a new <paramref name="request"/>, and returns whether it is quick.</summary>
+    public bool Decode(
+        ReadOnlyMemory<byte> payload, Command? known, scoped ReadOnlySpan<ArgRange> ranges, ref PreparedRequest request)
+    {
+        ReadOnlySpan<byte> bytes = payload.Span;
+        // Skip a header that only names the default user.
+        if (UserPayload.LengthIfDefault(bytes[0]) is > 0 and int header && _users.Revision == 0)
+        {
+            payload = payload[header..]; // the usual case: no user has ever changed, so there is nothing to check
+            bytes = bytes[header..];
+        }
+
+        if (!Envelope.IsBareCommand(bytes))
+        {
+            payload = Unwrap(payload, ref request);
+            bytes = payload.Span;
+        }
+
+        request.Payload = payload;
+        switch (bytes[0])
+        {
+            case EntryPayload.Command when !ranges.IsEmpty && known!.Since <= context.Version:
+                _parser.Restore(ranges);
+                request.Command = known;
+                request.Words = _parser.Args(bytes);
+                return payload.Length < LongPayload && known.IsQuickCall(request.Words);
+            case EntryPayload.Command:
+                CommandArgs args = request.Words = Parse(bytes, out _);
+                request.Command = Resolve(args);
+                request.HasToken = OnceCommand.WrapsCommand(request.Command, args);
+                if (request.HasToken)
+                {
+                    args = OnceCommand.Unwrap(request.Command, args);
+                    request.Command = Resolve(args);
+                }
+
+                return request.Command is null || (payload.Length < LongPayload && request.Command.IsQuickCall(args));
+            case EntryPayload.Transaction or EntryPayload.Options:
+                return false;
+            default:
+                return context.State.EntryKinds.GetValueOrDefault(bytes[0])?.IsQuick?.Invoke(bytes) ?? true;
+        }
+    }
+
+    /// <summary>
+    /// Looks a command up, or writes the error. A command that is newer than the group version is rejected: older
+    /// members do not know it and change nothing, so this member must change nothing either.
+    /// </summary>
+    public Command? Resolve(CommandArgs args)
+    {
+        Command? command = context.Table.Resolve(args, context.Reply);
+        if (command is null || command.Since <= context.Version)
+            return command;
+
+        context.Reply.Error(Errors.NotSupportedByAll(command.FullName));
+        return null;
+    }
+
+    public CommandArgs Parse(ReadOnlySpan<byte> frames, out int length)
+    {
+        // Requests are parsed on arrival, so only complete ones enter the log.
+        return _parser.Parse(frames, out length) == ParseStatus.Complete && _parser.Count > 0
+            ? _parser.Args(frames[..length])
+            : throw new InvalidDataException("An entry does not hold a complete command.");
+    }
+
+    /// <summary>
+    /// Copies the headers of a payload into <paramref name="request"/>, and returns the request inside.
+    /// </summary>
+    private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload, ref PreparedRequest request)
+    {
+        Envelope envelope = new(payload.Span);
+        int database = envelope.Database;
+        if (database < 0)
+        {
+            // Release 0.2.0 wrote such entries after a repeated transaction in which SELECT had failed.
+            context.Reply.Error(Errors.NoSuchDatabase);
+            return EntryPayload.TickBytes;
+        }
+
+        if (database > 0 && (context.Version < GroupVersion.Databases || context.State.Slots is not null))
+        {
+            // A sharded cluster has only database 0. So does a cluster whose group version (the feature level that all
+            // members support) is too low. In that case, older members change nothing for this entry, so this member
+            // must change nothing either.
+            context.Reply.Error(context.State.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
+            return EntryPayload.TickBytes;
+        }
+
+        ICaller? caller = envelope.HasCaller ? _callers.Parse(envelope.Caller) : null;
+        request.User = envelope.HasUser ? rights.Prepare(envelope.User, ref caller) : null;
+        request.Database = database;
+        request.ResumedFingerprint = envelope.ResumedFingerprint;
+        request.Watched = Envelope.AsMemory(envelope.Watched, payload);
+        request.Circumstances = new CurrentRequest
+        {
+            Caller = caller,
+            IsAsking = envelope.IsAsking,
+            ScriptLimits = envelope.Limits,
+            ResumedDeadline = envelope.ResumedDeadline,
+        };
+        if (envelope.ReplyVersion > 0 && context.Version < GroupVersion.Once)
+        {
+            context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // older members skip it too
+            return EntryPayload.TickBytes;
+        }
+
+        request.StoredReplyVersion = envelope.ReplyVersion;
+        request.HasToken = envelope.ReplyVersion > 0;
+        request.Token = Envelope.AsMemory(envelope.Token, payload);
+        return Envelope.AsMemory(envelope.Request, payload);
+    }
+}

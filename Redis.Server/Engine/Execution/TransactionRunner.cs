@@ -1,0 +1,86 @@
+namespace Redis.Server.Engine;
+
+/// <summary>Runs the commands between MULTI and EXEC, which are one entry or one read.</summary>
+internal sealed class TransactionRunner(
+    CommandContext context, CommandRunner runner, RequestDecoder decoder, ICommandMeter? meter)
+{
+    private readonly Command? _exec = context.Table.Find("exec"u8);
+
+    public void Run(ReadOnlySpan<byte> payload, EngineClient? client)
+    {
+        long started = meter?.Start() ?? 0;
+        RunCommands(payload, client);
+        if (_exec is not null)
+            meter?.OnExecuted(_exec, default, started, failed: false, client);
+    }
+
+    /// <summary>Runs the commands of a transaction in order, and writes the array of their replies.</summary>
+    private void RunCommands(ReadOnlySpan<byte> payload, EngineClient? client)
+    {
+        (int count, int framesAt) = TransactionPayload.Read(payload);
+        ReadOnlySpan<byte> frames = payload[framesAt..];
+        if (!AreConditionsMet(ref frames))
+            return;
+
+        context.Reply.ArrayHeader(count);
+        context.Request = context.Request with { IsInTransaction = true };
+        for (int position = 0; !frames.IsEmpty; position++)
+        {
+            CommandArgs args = decoder.Parse(frames, out int length);
+            // If a request may contain a password, the Raft log holds only a placeholder for it. The client's node has
+            // the original request, and runs that instead.
+            if (client?.UnloggedRequestAt(position) is { } unlogged)
+                args = decoder.Parse(unlogged, out _);
+
+            RunQueued(decoder.Resolve(args), args, client);
+            frames = frames[length..];
+        }
+
+        context.Request = context.Request with { IsInTransaction = false };
+    }
+
+    /// <summary>
+    /// An EXEC with conditions is stored as the first frame, before the queued commands. If that frame exists, this
+    /// method skips it and returns whether the conditions hold. Otherwise it returns true.
+    /// </summary>
+    private bool AreConditionsMet(ref ReadOnlySpan<byte> frames)
+    {
+        if (frames.IsEmpty)
+            return true;
+
+        CommandArgs first = decoder.Parse(frames, out int length);
+        if (!first.Is(0, "exec"u8))
+            return true;
+
+        frames = frames[length..];
+        return ExecConditions.AreMet(context, first);
+    }
+
+    /// <summary>
+    /// Runs one command of a transaction. A node-local command touches no data, so only the client's own node runs it.
+    /// </summary>
+    private void RunQueued(Command? command, CommandArgs args, EngineClient? client)
+    {
+        if (command?.Handler is not null)
+        {
+            runner.RunMeasured(command, args, client);
+        }
+        else if (command is not null && client is not null)
+        {
+            int errors = context.Reply.ErrorCount;
+            long started = meter?.Start() ?? 0;
+            int replyAt = context.Reply.Length;
+            try
+            {
+                client.ExecuteInTransaction(command, args, context.Reply);
+            }
+            catch (Exception exception) when (exception is not OutOfMemoryException)
+            {
+                // The other nodes run the rest of the transaction, so this node must continue too.
+                runner.ReplyInternalError(exception, replyAt);
+            }
+
+            meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);
+        }
+    }
+}
